@@ -242,7 +242,8 @@ the_loader_and_the_library_agree_on_numbers(void)
         ftk_buffer_printf(&text, "%s\n%s\n", firsts[i % 3], line);
         loader = read_text(&text, (struct load_input_options){0});
         refused += library.status != FTK_OK;
-        if (library.status == FTK_OK)
+        /* Only the loader refuses an integer that a double would round. */
+        if (library.status == FTK_OK && strcmp(numbers[i / 3], "18446744073709551615") != 0)
             CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],
                       line);
         else

@@ -329,7 +329,8 @@ threads_read_ahead_up_to_a_limit(void)
     for (uint64_t row = 0; row < LONG_ROWS; row++) {
         REQUIRE_OK(load_input_next(input, txn, &record, &id));
         CHECK_EQ(load_input_line(input), row + 1);
-        CHECK(input->chunks_read - row <= 7);
+        if (row + 8 <= LONG_ROWS) /* the chunks after the end are empty */
+            CHECK(input->chunks_read - row <= 7);
     }
     ftk_thread_join(&writer);
     load_input_close(input);

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # kiln record load: a value has one type, whichever way it comes in.
-# shellcheck disable=SC2059
+# shellcheck disable=SC2016,SC2059
 set -u
 # shellcheck source=tests/unit/utils/utils_testing.sh
 . "$KILN_SRC/tests/unit/utils/utils_testing.sh"
@@ -62,6 +62,9 @@ loads 1 '' '{"a":18446744073709551615}\n{"a":18446744073709551614}'
 says err.txt "--type 'a:text'"
 run 0 record load db t f --type a:text
 has a "'18446744073709551615' '18446744073709551614'"
+loads 0 '' '{"$id":1,"a":18446744073709551615}'
+run 0 record dump db t
+prints out.txt '{"$id":1,"a":18446744073709551615}'
 loads 0 '' '{"a":9223372036854775807}\n{"a":100000000000000000000}'
 has a '9223372036854775807 1.0e+20'
 loads 1 'a DECIMAL(30,2)' 'a\n90071992547409.93\n'
