@@ -112,8 +112,8 @@ ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *s
 ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KILN_NAME_MAX + 1],
                              kiln_slice earlier, char **text_out);
 /* Append `earlier` to `lines`, with another type for one column, whose name has no tab or line end.
- * With `replaces`, the column gets `format`, or no type if that is NULL.  Otherwise only a type that
- * it has is widened. */
+ * With `replaces`, the column gets `format`, or no type if that is NULL.  Otherwise only a type
+ * that it has is widened. */
 void arrow_types_change(kiln_slice earlier, const char *column, const char *format, bool replaces,
                         struct ftk_buffer *lines);
 

@@ -436,6 +436,7 @@ meaning_bind(const struct load_input *input, struct input_field *field)
                  {"POINT", 0},
                  {"INTERVAL", 0},
                  {"RANGE", 0},
+                 {"ENUM", 0},
                  {"DATE", KILN_DATETIME},
                  {"TIMESTAMP", KILN_DATETIME},
                  {"DEC", KILN_DOUBLE},

@@ -44,8 +44,8 @@ says err.txt '--date-format dmy or mdy'
 loads 0 'd DATE' 'd\n01/02/2024\n' --type d:text
 has d "'01/02/2024'"
 for format in --csv ''; do # a dump has the values as they are stored
-    "$kiln" record dump db t $format >dump
-    run 0 record load db t dump --replace
+    "$kiln" record dump db t $format >dumped
+    run 0 record load db t dumped --replace
     has d "'01/02/2024'"
 done
 
