@@ -234,7 +234,7 @@ form_add(struct spec *spec, json_t *json, kiln_type type, struct forms *forms)
 }
 
 /* The bytes and date-times of a field of type any convert a string, as a field of their type does.
- * Digits are usual texts too, so those count only if the field was widened from that type. */
+ * Digits are usual texts too, so those count only if the field was widened. */
 static ftk_status
 forms_read(struct spec *spec, json_t *json, kiln_type type, kiln_path path, struct forms *forms)
 {
@@ -248,9 +248,12 @@ forms_read(struct spec *spec, json_t *json, kiln_type type, kiln_path path, stru
         goto out;
     FTK_TRY(kiln_column_describe(spec->step->txn, spec->step->container,
                                  path.fields[path.count - 1], &column));
-    if (column.base == KILN_BYTES)
+    const bool is_widened = column.lacks != 0;
+    const bool may_be_date = memchr(text.bytes + 1, '-', text.size - 1) != NULL;
+
+    if (is_widened || column.base == KILN_BYTES)
         FTK_TRY(form_add(spec, json, KILN_BYTES, forms));
-    if (column.base == KILN_DATETIME || memchr(text.bytes + 1, '-', text.size - 1) != NULL)
+    if (is_widened || column.base == KILN_DATETIME || may_be_date)
         rc = form_add(spec, json, KILN_DATETIME, forms);
 out:
     return rc;
