@@ -91,6 +91,7 @@ struct sql_column {
     bool in_index;        /* it is a part of any index */
     uint8_t lacks;        /* see kiln_column_info; 0: it is not widened */
     bool is_marked;       /* its declaration has that set, as in sql/schema/sql_marks.h */
+    bool keeps_types;     /* it has SQL_ANY_MARK */
     bool lacks_far_times; /* see sql/read/sql_shown_times.h */
     struct {
         bool is_known;

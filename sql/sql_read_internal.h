@@ -290,7 +290,9 @@ sql_type_of(const struct sql_table *table, int column)
     const struct sql_column *own = &table->columns[column];
     if (own->type != KILN_ANY)
         return own->type;
-    if (sql_column_is_widened(own) || (own->declared == NULL && own->expression == NULL))
+    if (sql_column_is_widened(own) || own->keeps_types)
+        return SQL_INFERRED;
+    if (own->declared == NULL && own->expression == NULL)
         return SQL_INFERRED;
     if (own->affinity == SQL_AFFINITY_TEXT)
         return SQL_TEXTUAL;

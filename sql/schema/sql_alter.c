@@ -520,8 +520,12 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
                           sql->foreign_keys == SQL_REFERENCES_ON, NULL);
     }
     SQL_TRY(txn_check(sql));
-    for (uint32_t i = 0; i < table.column_count; i++)
-        table.columns[i].is_marked = sql_column_is_widened(&table.columns[i]);
+    for (uint32_t i = 0; i < table.column_count; i++) {
+        struct sql_column *column = &table.columns[i];
+
+        column->is_marked = sql_column_is_widened(column);
+        column->keeps_types |= table.declaration == NULL && column->type == KILN_ANY;
+    }
     if (table.declaration != NULL)
         SQL_TRY(sql_shadow_run(sql, shadow, table.declaration));
     else

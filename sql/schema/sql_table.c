@@ -125,6 +125,8 @@ sql_table_text(const struct sql_table *table, enum sql_form form)
         sqlite3_str_appendf(text, "%s\"%w\"", i > 0 ? ", " : "", column->name);
         if (column->is_marked)
             sqlite3_str_appendall(text, SQL_MARK);
+        else if (column->keeps_types)
+            sqlite3_str_appendall(text, SQL_ANY_MARK);
         const char *hidden = is_virtual && column->hidden ? " HIDDEN" : "";
         if (column->declared != NULL && column->declared[0] != '\0')
             sqlite3_str_appendf(text, " \"%w%s\"", column->declared, hidden);
@@ -319,6 +321,7 @@ marks_read(struct sql_table *table)
         if (column->type == KILN_ANY && column->affinity == SQL_AFFINITY_NONE)
             column->lacks = sql_mark_read(item.text);
         column->is_marked = column->lacks != 0;
+        column->keeps_types = column->type == KILN_ANY && sql_has_mark(item.text, SQL_ANY_MARK);
     }
 }
 

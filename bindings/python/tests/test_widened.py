@@ -303,15 +303,28 @@ class Widened(OneNode):
                 with self.assertRaisesRegex(kiln.Error, "n cannot hold an object; store it as"):
                     client.put(table, 5, {"n": {"a": 1}})
 
-    def test_an_object_from_before_the_declaration_reads_as_json(self):
-        pathlib.Path("any.jsonl").write_text('{"n": null}\n{"n": {"a": 1}}\n{"n": {"a": 2}}\n')
+    def test_an_added_column_changes_no_answer_for_a_declared_any(self):
+        pathlib.Path("any.jsonl").write_text('{"k": 1, "n": true}\n{"k": 2, "n": {"a": 1}}\n')
         for url, client in self.targets():
             subprocess.run([PROGRAMS + "kiln", "record", "load", url, "t", "any.jsonl", "--create",
                             "--type", "n:any"], check=True, capture_output=True)
             client.sql("ALTER TABLE t ADD z")
-            self.assertCountEqual([row[0] for row in client.sql("SELECT n FROM t")],
-                                  [None, '{"a":1}', '{"a":2}'], url)
-            self.assertEqual([row[0] for row in client.sql("SELECT min(n) FROM t")], ['{"a":1}'])
+            client.put("t", 9, {"k": 3, "n": {"a": 1}})
+            for operand, keys in (1, [1]), ("true", []), ('{"a":1}', [2, 3]):
+                self.assertEqual(self.keys(client, "t WHERE n = ?", operand), keys, url)
+
+    def test_an_object_that_an_earlier_release_has_stored_reads_as_json(self):
+        with kiln.open("directory") as db:
+            with db.write() as txn:
+                txn.define_field("n", kiln.Type.ANY)
+                for value in None, {"a": 1}, {"a": 2}:
+                    txn.container("t", create=True).add({"n": value})
+            with db.write() as txn:
+                txn.collection("kiln.sql", create=True)[b"t"] = b"CREATE TABLE t(n)"
+        with kiln.open("directory") as db:
+            self.assertEqual([row[0] for row in db.sql("SELECT n FROM t")],
+                             [None, '{"a":1}', '{"a":2}'])
+            self.assertEqual([row[0] for row in db.sql("SELECT min(n) FROM t")], ['{"a":1}'])
 
     def test_a_copy_keeps_its_shape(self):
         text, rows = '["a"]', [{"k": 1, "s": '["a"]'}, {"k": 2, "s": ["b"]}, {"k": 3, "s": "x"}]
@@ -461,6 +474,17 @@ class Widened(OneNode):
                     for operator, count in ("=", 1), (">", 0), (">=", 1):
                         rows = client.query("t", where=[operator, name, text])
                         self.assertEqual(len(list(rows)), count, (url, key, name, operator))
+
+    def test_a_query_converts_digits_for_a_later_type(self):
+        operands = {"y": "cafe", "at": str(int(NOON.timestamp()) * 1000000)}
+        for url, client in self.targets():
+            client.transact(kiln.Batch().define_container("t"))
+            for key, record in enumerate([{"y": 1, "at": 1}, {"y": b"\xca\xfe", "at": NOON}], 1):
+                client.put("t", key, record)
+            for name, text in operands.items():
+                for operator, count in ("=", 1), (">", 0), (">=", 1):
+                    rows = client.query("t", where=[operator, name, text])
+                    self.assertEqual(len(list(rows)), count, (url, name, operator))
 
     def test_writes_triggers_and_named_parameters(self):
         url, client = next(self.targets())
