@@ -170,6 +170,10 @@ arrow_types_change(kiln_slice earlier, const char *column, const char *format, b
 static bool
 sql_agrees(const struct arrow_node *column, const struct arrow_target *target)
 {
+    const bool is_mixed = column->format == NULL && (!column->is_declared || column->may_be_array);
+
+    if (is_mixed && target->kind == KILN_DATETIME) /* a text there may only look like a date */
+        return false;
     if (column->is_expression || column->format == NULL)
         return !column->is_expression;
     if (column->may_be_array && target->kind == ARROW_KIND_LIST)

@@ -31,6 +31,22 @@ item_write(const kiln_item *item, bool is_json, struct ftk_buffer *out)
     out->size += rc == KILN_OK ? size : 0;
 }
 
+/* A string of RFC 3339, or else 2024-02-29 13:05:00 as in SQL. */
+static void
+time_write(const kiln_item *time, bool is_bare, struct ftk_buffer *out)
+{
+    enum { DAY_BYTES = 10 };
+    const size_t start = out->size;
+
+    ftk_buffer_add(out, "\"", !is_bare);
+    item_write(time, false, out);
+    ftk_buffer_add(out, "\"", !is_bare);
+    if (is_bare && out->size > start + DAY_BYTES && out->bytes[start + DAY_BYTES] == 'T') {
+        out->bytes[start + DAY_BYTES] = ' ';
+        out->size--;
+    }
+}
+
 static void
 scalar_write(const struct arrow_part *part, size_t index, bool is_bare, struct ftk_buffer *out)
 {
@@ -47,10 +63,10 @@ scalar_write(const struct arrow_part *part, size_t index, bool is_bare, struct f
     case KILN_DOUBLE:
         item_write(&(kiln_item){.type = KILN_DOUBLE, .real = arrow__word_double(word)}, true, out);
         break;
-    case KILN_DATETIME:
-        ftk_buffer_add(out, "\"", !is_bare);
-        item_write(&item, false, out);
-        ftk_buffer_add(out, "\"", !is_bare);
+    case KILN_DATETIME: time_write(&item, is_bare, out); break;
+    case KILN_BOOL:
+        item.type = is_bare ? KILN_INT : KILN_BOOL;
+        item_write(&item, true, out);
         break;
     case KILN_TEXT: item_write(&item, !is_bare, out); break;
     default: item_write(&item, true, out); break;
@@ -94,7 +110,7 @@ array_write(const struct writer *writer, const struct arrow_node *element, size_
     ftk_buffer_u8(writer->out, ']');
 }
 
-/* With `is_bare`, a text has no quotes. */
+/* With `is_bare`, a scalar is written as SQL shows it. */
 static void
 value_write(const struct writer *writer, const struct arrow_node *node, size_t index, bool is_bare)
 {

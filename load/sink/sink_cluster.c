@@ -273,6 +273,11 @@ load_sink_place(struct load_sink *sink, const struct load_place *place)
     ftk_status rc = FTK_OK;
 
     if (sink->stores_early) {
+        /* A load that continues after a kill no longer knows which columns were new. */
+        if (place != NULL && sink->target.has_arrow_types && !cluster->to.holds) {
+            FTK_TRY(queue_flush(cluster));
+            FTK_TRY(types_send(cluster));
+        }
         if (place != NULL)
             FTK_TRY(sink__schema_send(cluster));
         rc = sink__progress_place(cluster, place);

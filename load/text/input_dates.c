@@ -31,6 +31,8 @@ zoneless_format(const struct load_input *input, const struct input_field *field)
 
     if (input->sampled || input->consuming) /* a later value may have a zone */
         return NULL;
+    if ((saw & (INPUT_SAW_TEXT | INPUT_SAW_LITERAL)) == 0) /* later files widen this */
+        return "tdD";
     if (dates->serial && (saw & INPUT_SAW_DIGITS) != 0)
         return (saw & (INPUT_SAW_FRACTION | INPUT_SAW_TIME)) != 0 ? "tsu:" : "tdD";
     if ((field->evidence.readings & INPUT_AS_ANY_DATE) == 0 || field->evidence.tag != 0)
@@ -60,8 +62,9 @@ input__is_zoneless(const struct load_input *input, const struct input_field *fie
 
 ftk_status
 input__dates_remember(const struct load_input *input, const struct input_field *field,
-                      bool is_first, kiln_txn *txn)
+                      const struct input_binding *binding, kiln_txn *txn)
 {
+    const bool is_first = binding->is_new || binding->is_converted || input->target->is_empty;
     char container[KILN_NAME_MAX + 1], column[KILN_NAME_MAX + 1];
     const char *format = zoneless_format(input, field);
     struct ftk_buffer lines = {0};
@@ -69,11 +72,11 @@ input__dates_remember(const struct load_input *input, const struct input_field *
     kiln_coll coll;
     ftk_status rc;
 
-    FTK_ASSERT(field->type == KILN_DATETIME);
-    if (!is_top(field) || (field->evidence.saw & (INPUT_SAW_TEXT | INPUT_SAW_LITERAL)) == 0)
+    FTK_ASSERT(binding->type == KILN_DATETIME);
+    if (!is_top(field))
         return FTK_OK;
     FTK_TRY(kiln_container_name(txn, input->target->container, container, sizeof(container)));
-    FTK_TRY(kiln_field_name(txn, field->field, column, sizeof(column)));
+    FTK_TRY(kiln_field_name(txn, binding->field, column, sizeof(column)));
     if ((rc = kiln_coll_open(txn, ARROW_TYPES_COLLECTION, 0, &coll)) == FTK_OK)
         rc = kiln_get(txn, coll, container, strlen(container), &stored);
     if (rc == FTK_OK)

@@ -184,9 +184,9 @@ ftk_status input__misfit(const struct load_input *input, const struct input_fiel
 
 /* Whether the field is a column of dates, or of times without a zone. */
 bool input__is_zoneless(const struct load_input *input, const struct input_field *field);
-/* Store the Arrow type of a bound field of date-times.  `is_first`: it has no stored values. */
+/* Store the Arrow type of a field that is bound to a column of date-times. */
 ftk_status input__dates_remember(const struct load_input *input, const struct input_field *field,
-                                 bool is_first, kiln_txn *txn);
+                                 const struct input_binding *binding, kiln_txn *txn);
 
 /* ---- spellings (input_spelling.c) ------------------------------------------------------------ */
 

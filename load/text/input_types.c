@@ -578,11 +578,8 @@ input__fields_bind(struct load_input *input, kiln_txn *txn)
         input->retypes += field->late && field->type != KILN_ANY;
         field->late = false;
         FTK_TRY(point_check(input, field));
-        if (field->type == KILN_DATETIME && !input->target->is_table) {
-            const bool is_new = bindings[i].is_new || bindings[i].is_converted;
-
-            rc = input__dates_remember(input, field, is_new || input->target->is_empty, txn);
-        }
+        if (bindings[i].type == KILN_DATETIME && !input->target->is_table)
+            rc = input__dates_remember(input, field, &bindings[i], txn);
     }
 out:
     ftk_free(columns);

@@ -373,12 +373,7 @@ def meaning(value):
 def mixed_answers(client, name):
     rows = ask(client, f"SELECT {name}, {name} = '{DAY}', {name} = '7', {name} > 8 "
                "FROM t ORDER BY n")
-    try:
-        column = client.sql(f"SELECT {name} FROM t ORDER BY n").to_arrow_table()[0]
-    except kiln.Error:  # Arrow has no column of several types
-        if ask(client, f"SELECT type FROM pragma_table_info('t') WHERE name LIKE '{name}'")[0][0]:
-            raise
-        return rows, None
+    column = client.sql(f"SELECT {name} FROM t ORDER BY n").to_arrow_table()[0]
     return rows, column.null_count == len(column) or (str(column.type), column.to_pylist())
 
 
