@@ -34,19 +34,25 @@ update(void)
 }
 
 static void
-begin(kiln_durability durability, uint64_t dirty_bytes_max)
+load(void)
 {
     shelf = (struct shelf){0};
     draws = test_random();
+    for (uint32_t key = 0; key < SHELF_KEYS; key++)
+        REQUIRE_OK(put_commit(key));
+    OK(kiln_checkpoint(db));
+}
+
+static void
+begin(kiln_durability durability, uint64_t dirty_bytes_max)
+{
     OK(kiln_cache_limit(CACHE_BYTES));
     disk = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
     options = engine_options(KILN_CREATE | KILN_NO_WARM);
     options.durability = durability;
     options.dirty_bytes_max = dirty_bytes_max;
     REQUIRE_OK(engine_try_open(disk, &options, &db));
-    for (uint32_t key = 0; key < SHELF_KEYS; key++)
-        REQUIRE_OK(put_commit(key));
-    OK(kiln_checkpoint(db));
+    load();
 }
 
 static void
@@ -171,6 +177,56 @@ a_flush_may_meet_an_open_transaction(void)
     end();
 }
 
+/* Returns whether pages were written since the last call, but no checkpoint. */
+static bool
+thread_has_flushed(struct checkpointer_stats *seen_inout)
+{
+    const struct checkpointer_stats now = written();
+    const bool flushed =
+        now.bytes > seen_inout->bytes && now.checkpoints == seen_inout->checkpoints;
+
+    *seen_inout = now;
+    return flushed;
+}
+
+/* Each copy of the disk has its power cut while the checkpointer's thread is at work. */
+static void
+a_power_cut_beside_the_thread_loses_nothing(void)
+{
+    enum { CUTS = 4 };
+    static struct shelf expected[CUTS];
+    struct simdisk *copies[CUTS];
+    uint32_t cuts = 0;
+    bool flushed = false;
+
+    OK(kiln_cache_limit(CACHE_BYTES));
+    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .device = true});
+    options = engine_options(KILN_CREATE | KILN_NO_WARM);
+    REQUIRE_OK(db_open("/db", &options, &(struct db_environment){.disk = simdisk_disk(disk)}, &db));
+    load();
+
+    struct checkpointer_stats seen = written();
+
+    for (uint32_t i = 0; i < UPDATES_MAX && (cuts < CUTS || !flushed); i++) {
+        REQUIRE_OK(update());
+        flushed |= thread_has_flushed(&seen);
+        if (cuts < CUTS && i > cuts * SHELF_KEYS / 2 && seen.state == CHECKPOINTER_WRITING) {
+            expected[cuts] = shelf;
+            copies[cuts] = simdisk_clone(disk, cuts);
+            cuts++;
+        }
+    }
+    CHECK(flushed && cuts > 0);
+    end();
+    while (cuts-- > 0) {
+        disk = copies[cuts];
+        shelf = expected[cuts];
+        simdisk_crash(disk, ftk_random_next(&draws));
+        REQUIRE_OK(engine_try_open(disk, &options, &db));
+        end();
+    }
+}
+
 static void
 a_failed_flush_fails_the_database(void)
 {
@@ -192,4 +248,5 @@ TEST_MAIN("engine_slabs_flush", TEST(checkpoints_wait_until_the_values_have_paid
           TEST(updates_may_dirty_more_than_half_of_the_cache),
           TEST(an_explicit_limit_of_dirty_bytes_starts_checkpoints),
           TEST(a_power_cut_after_a_flush_loses_nothing), TEST(a_flush_may_meet_an_open_transaction),
+          TEST(a_power_cut_beside_the_thread_loses_nothing),
           TEST(a_failed_flush_fails_the_database))
