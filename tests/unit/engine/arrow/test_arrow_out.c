@@ -325,8 +325,8 @@ what_no_type_holds_is_json_text(void)
     records_check("", TEXTS("{\"a\":{}}", "{}"), "a=U {a:'{}'} {}");
     records_check("", TEXTS("{\"a\":9007199254740993}", "{}", "{}", "{\"a\":0.5}"),
                   "a=U {a:'9007199254740993'} {} {} {a:'0.5'}");
-    records_check("", TEXTS("{\"a\":18446744073709551617}", "{\"a\":1}"),
-                  "a=U {a:'18446744073709551617'} {a:'1'}");
+    records_check("", TEXTS("{\"a\":18446744073709551617}", "{\"a\":0.5}"),
+                  "a=U {a:'18446744073709551617'} {a:'0.5'}");
     column_check(NULL, "", VALUES(REAL(0.5), INT(INT64_MAX), WORD("x")),
                  "a=U {a:'0.5'} {a:'9223372036854775807'} {a:'x'}");
     column_check(NULL, "", VALUES(REAL(0.5), INT(INT64_C(1) << 55)),
