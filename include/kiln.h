@@ -192,8 +192,8 @@ typedef struct kiln_options {
                                    follow the size of the database, up to 64 MiB */
     uint64_t rfl_bytes_max;     /* a checkpoint starts when the log since the last one is this long;
                                    default 1 GiB, or less for a small database */
-    uint64_t dirty_bytes_max;   /* ... or this much of the cache is dirty; default half the limit,
-                                   three quarters where these pages have changed little */
+    uint64_t dirty_bytes_max;   /* ... or this much of the cache is dirty; default half the limit to
+                                   three quarters, and writing only large values may do instead */
     uint32_t checkpoint_ms;     /* ... or this long after the first change; default 60000;
                                    0xffffffff: never.  With KILN_SECONDARY: how often it looks for
                                    a later checkpoint; default 250 */
