@@ -8,7 +8,7 @@ const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
     require('./kiln_native.js');
 const {bindThread} = require('./kiln_exit.js');
-const {Connection, poolIsFull, FOREVER} = require('./kiln_connection.js');
+const {Connection, poolIsFull, deadlineOf, FOREVER} = require('./kiln_connection.js');
 const {waitForCommit} = require('./kiln_commit_wait.js');
 const {ClusterNode} = require('./kiln_cluster.js');
 const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('./kiln_nesting.js');
@@ -51,6 +51,7 @@ class Session {
     parked; // these three are for kiln_sql_pool.js
     failure;
     checkedWrites = 0;
+    timeoutMs = FOREVER; // of a concurrent commit's wait for the writer lock
 
     constructor(connection, address, kind, scoped) {
         this.#address = address;
@@ -124,12 +125,15 @@ class Session {
         const {connection} = this;
         if (!this.#isConcurrent)
             return this.#commitWith((address) => connection.commitAsync(address, this));
-        let started;
+        let started, admission;
         await connection.writer.take(); // rule 3
         try {
             verify();
+            admission = await connection.admitCommit(this.timeoutMs);
             started = await this.#commitWith((address) => connection.commitConcurrent(address, this));
         } finally {
+            this.abort();
+            admission?.give();
             connection.writer.give();
         }
         return started.durable;
@@ -420,7 +424,7 @@ class Database {
 
     // Rule 3.
     async #beginWriteAsync({durability, timeoutMs}) {
-        const deadline = timeoutMs === FOREVER ? Infinity : performance.now() + timeoutMs;
+        const deadline = deadlineOf(timeoutMs);
         const connection = this.#connection, memory = new Memory(64), txn = memory.word();
         const options = memory.sized('kiln_txn_options', {kind: K.WRITE, durability});
         await connection.writer.take();
@@ -512,6 +516,7 @@ class Database {
             const writer = writerOf(options);
             for (let conflicts = 0; conflicts < K.CONFLICTS_MAX; conflicts++) {
                 const txn = this.#begin(K.CONCURRENT, true, writer);
+                accessOf(txn).session.timeoutMs = writer.timeoutMs;
                 try {
                     const result = await runAsyncScope(this.#scope(txn), work);
                     if (!txn.isOpen || await accessOf(txn).session.commitAsync(verify).then(() => true, unlessConflict))

@@ -163,6 +163,34 @@ class Connection {
         return this.track(this.#receipts.add(receipt));
     }
 
+    // Rule 4, before commitConcurrent.  Resolves to a Turn that it has taken, or to nothing if the
+    // commit will not wait for another process.
+    async admitCommit(timeoutMs) {
+        if (!this.#isShared || !isMainThread)
+            return undefined;
+        const deadline = deadlineOf(timeoutMs);
+        while (lockWaits.free === 0) {
+            if (this.#isLockFree(performance.now() >= deadline))
+                return undefined;
+            await pause(1);
+        }
+        lockWaits.take();
+        return lockWaits;
+    }
+
+    // With `must`, a lock that is held is KILN_TIMEOUT.
+    #isLockFree(must) {
+        return scope((memory) => {
+            const options = memory.sized('kiln_txn_options', {kind: K.WRITE}), txn = memory.word();
+            const status = c.txn_begin_with(this.handle(), options.address, txn.address);
+            if (status === K.TIMEOUT && !must)
+                return false;
+            check(status);
+            c.txn_abort(txn.read('ptr'));
+            return true;
+        });
+    }
+
     // The commit of a concurrent transaction waits for the writer lock, so it starts in the pool.
     // This resolves once the lock is released, to {durable}: a promise of the rest.
     async commitConcurrent(address, session) {
@@ -171,12 +199,7 @@ class Connection {
             return {};
         }
         const memory = new Memory(16), out = memory.word();
-        await lockWaits.take();
-        try {
-            await this.offload(memory, c.txn_commit_async, address, out.address);
-        } finally {
-            lockWaits.give();
-        }
+        await this.offload(memory, c.txn_commit_async, address, out.address);
         return {durable: this.awaitReceipt(out.read('ptr'), session)};
     }
 
@@ -351,6 +374,7 @@ onThreadExit(() => {
 // Rule 4: every thread of a small pool may be waiting for this call.
 const poolIsFull = () => longWork.taken + lockWaits.taken >= POOL_THREADS;
 
+const deadlineOf = (timeoutMs) => timeoutMs === FOREVER ? Infinity : performance.now() + timeoutMs;
 const msUntil = (deadline, most) => Math.min(Math.max(Math.ceil(deadline - performance.now()), 0), most);
 
-module.exports = {Connection, poolIsFull, msUntil, FOREVER};
+module.exports = {Connection, poolIsFull, deadlineOf, msUntil, FOREVER};

@@ -81,6 +81,30 @@ test('an exception aborts a concurrent function, and records are refused by name
     await db.closeAsync();
 });
 
+test('a wait for another process delays no concurrent commit of another database', async () => {
+    const held = fresh('held', {shared: true}), alsoHeld = fresh('also-held', {shared: true});
+    const others = [fresh('plain'), fresh('shared', {shared: true})];
+    const holder = new Worker(`
+        const {parentPort, workerData} = require('node:worker_threads');
+        const kiln = require(${JSON.stringify(require.resolve('kiln'))});
+        const txns = workerData.map((path) => kiln.open(path, {shared: true}).beginWrite());
+        parentPort.once('message', () => txns.forEach((txn) => txn.abort()));
+        parentPort.postMessage('locked');`, {eval: true, workerData: [pathOf('held'), pathOf('also-held')]});
+    await once(holder, 'message');
+    const exit = once(holder, 'exit'), waits = held.writeAsync(increment, {timeoutMs: 20000});
+    try {
+        await turn();
+        for (const db of others)
+            assert.equal(await db.writeConcurrent(increment), 1);
+        await assert.rejects(alsoHeld.writeConcurrent(increment, {timeoutMs: 20}), {code: 'KILN_TIMEOUT'});
+    } finally {
+        holder.postMessage('release');
+    }
+    assert.deepEqual([await waits, await alsoHeld.writeConcurrent(increment), await exit], [1, 1, [0]]);
+    for (const db of [held, alsoHeld, ...others])
+        db.close();
+});
+
 test('a worker awaits commits and runs concurrent functions', async () => {
     fresh('worker').close();
     const worker = new Worker(`

@@ -235,21 +235,24 @@ class Database:
 
         If another commit has changed what the function has read, it is called again.  After three
         conflicts it runs under the writer lock.  An exception aborts the transaction.
+        To await the commit, let the function end with `return txn.commit_async()`.
         It can use the keys of existing collections; records and SQL raise UnsupportedError.
         `timeout` limits each wait for the writer lock.
         """
         for _ in range(c.KILN_CONFLICTS_MAX):
             options = sized(c.kiln_txn_options, kind=c.KILN_CONCURRENT,
                             durability=Durability(durability) if durability else 0)
-            with self._begin(options, timeout, label) as transaction:
-                result = function(transaction)
-                if not transaction._txn:
+            attempt = _Attempt(self._handle, timeout)
+            try:
+                with self._begin(options, timeout, label) as transaction:
+                    transaction._attempt = attempt
+                    result = function(transaction)
+                    if transaction._txn:
+                        transaction.commit()
                     return result
-                self._handle.refuse_own_writer(may_wait=timeout is not None)
-                self._handle.await_greenlets(timeout)
-                with contextlib.suppress(ConflictError):
-                    transaction.commit()
-                    return result
+            except ConflictError:
+                if not attempt.has_lost:
+                    raise
         with self.write(timeout=timeout, durability=durability, label=label) as transaction:
             return function(transaction)
 
@@ -473,6 +476,25 @@ class Database:
                 return check(status)
 
 
+class _Attempt:
+    """The commit of a concurrent transaction.  It waits for the writer lock, as write() does."""
+
+    def __init__(self, db: DbHandle, timeout: float | None) -> None:
+        self._db, self._timeout = db, timeout
+        self.has_lost = False
+
+    def commit(self, txn: TxnHandle, receipt_out: ct.c_void_p | None) -> None:
+        try:
+            self._db.refuse_own_writer(may_wait=self._timeout is not None)
+            self._db.await_greenlets(self._timeout)
+            self._db.long_call(lambda _: txn.end(commit=True, receipt_out=receipt_out))
+        except ConflictError:
+            self.has_lost = True
+            raise
+        finally:
+            txn.end()
+
+
 @finalized
 class Transaction:
     """A transaction, made by Database.read() or write().
@@ -487,6 +509,7 @@ class Transaction:
         self._dictionary = Dictionary(handle)
         self._may_have_lost = False  # a collection, container or index that it has given out
         self._savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
+        self._attempt: _Attempt | None = None  # of write_concurrent()
 
     def __del__(self) -> None:
         if getattr(self, "_txn", None):  # a signal can interrupt __init__
@@ -507,7 +530,13 @@ class Transaction:
 
     def commit(self) -> None:
         """Commit.  The transaction has ended then, also after an error."""
-        self._handle.end(commit=True)
+        self._commit(None)
+
+    def _commit(self, receipt_out: ct.c_void_p | None) -> None:
+        if self._attempt is not None and self._txn:
+            self._attempt.commit(self._handle, receipt_out)
+        else:
+            self._handle.end(commit=True, receipt_out=receipt_out)
 
     def commit_async(self) -> Receipt:
         """Commit, but return before the sync.  Wait for the receipt, or `await` it.
@@ -515,7 +544,7 @@ class Transaction:
         The next writer sees the commit at once, and readers when the receipt has its result.
         """
         receipt = Receipt(self._handle.db)
-        self._handle.end(commit=True, receipt_out=receipt._pointer)
+        self._commit(receipt._pointer)
         return receipt
 
     @reading

@@ -72,6 +72,41 @@ class Concurrent(Case):
     def test_a_commit_inside_the_own_writer_is_no_deadlock(self):
         with self.db.write(), self.assertRaisesRegex(kiln.StateError, "deadlock"):
             self.db.write_concurrent(increment)
+        for commit in kiln.Transaction.commit, kiln.Transaction.commit_async:
+            with self.db.write(), self.assertRaisesRegex(kiln.StateError, "deadlock"):
+                self.db.write_concurrent(lambda txn, end=commit: (increment(txn), end(txn)))
+
+    def test_a_conflict_of_the_functions_own_commit_is_repeated(self):
+        calls = []
+
+        def loses_once(txn):
+            calls.append(increment(txn))
+            if len(calls) == 1:
+                self.db.write_concurrent(increment)
+            return txn.commit_async()
+
+        self.assertTrue(self.db.write_concurrent(loses_once).wait())
+        self.assertEqual((calls, count_of(self.db)), ([1, 2], 2))
+
+    def test_a_function_that_has_committed_is_not_repeated(self):
+        def fails_afterwards(txn):
+            increment(txn)
+            txn.commit()
+            raise kiln.ConflictError("the program's own")
+
+        self.assertRaisesRegex(kiln.ConflictError, "own", self.db.write_concurrent,
+                               fails_afterwards)
+        self.assertEqual(count_of(self.db), 1)
+
+    def test_a_close_cancels_a_commit_that_waits_for_another_process(self):
+        other = self.enterContext(kiln.open("shared", shared=True))
+        self.filled(other, 1)
+        db = kiln.open("shared", shared=True)
+        with ThreadPoolExecutor(2) as pool, other.write():
+            commits = pool.submit(db.write_concurrent, increment, timeout=60)
+            self.assertRaises(TimeoutError, commits.result, 0.3)
+            pool.submit(db.close).result(20)
+            self.assertRaises((kiln.CanceledError, kiln.StateError), commits.result)
 
 
 class Awaited(Case):
