@@ -10,6 +10,7 @@
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
 #include "sql/schema/sql_statistics.h"
+#include "sql/schema/sql_temp_objects.h"
 
 enum action {
     CREATE_TABLE,
@@ -32,6 +33,7 @@ struct ddl {
     bool conditional;            /* IF EXISTS or IF NOT EXISTS */
     bool foreign;                /* it names TEMP, or a schema other than main */
     struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
+    const char *name_end;
     char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
 };
 
@@ -64,6 +66,7 @@ head_read(struct ddl *ddl)
         at = sql_token_after(sql_token_after(at));
         (void)sql_token_name(at, ddl->name);
     }
+    ddl->name_end = at.text + at.size;
     ddl->rest = sql_token_after(at);
     if (ddl->action == CREATE_INDEX || (ddl->action == CREATE_OBJECT && ddl->type == SQL_TRIGGER)) {
         while (at.kind != SQL_END && !sql_token_is(at, "ON"))
@@ -644,7 +647,15 @@ native_run(const struct ddl *ddl)
         return KILN_OK;
     if (sql_token_is(ddl->kind, "VIRTUAL"))
         SQL_TRY(sql_allowed_module(sql, ddl->rest));
-    if (ddl->action != CREATE_TABLE && ddl->action != CREATE_OBJECT)
+    if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
+        sql_temp_objects_doubt(sql);
+    if (ddl->action == DROP_TABLE && sql->has_views) /* a rollback may bring its triggers back */
+        sql_temp_objects_doubt(sql);
+    if (ddl->action == CREATE_OBJECT)
+        return sql_temp_object_create(sql, ddl->text, ddl->name_end);
+    if (ddl->action == ALTER_TABLE && sql->has_views)
+        SQL_TRY(sql_temp_objects_restore(sql));
+    if (ddl->action != CREATE_TABLE)
         return sql_run(sql, sql->sqlite, ddl->text);
     SQL_TRY(sql_prepare(sql, ddl->text, &statement));
     SQL_TRY(arguments_bind(ddl, statement));

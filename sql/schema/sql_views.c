@@ -8,6 +8,7 @@
  */
 #include "sql/parse/sql_index_use.h"
 #include "sql/schema/sql_quotes.h"
+#include "sql/schema/sql_temp_objects.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
@@ -379,6 +380,8 @@ sql_views_install(kiln_sql *sql)
     sql->views_generation = sql->generation;
     if (found != wanted)
         rc = copies_renew(sql, found, wanted);
+    if (rc == KILN_OK && sql->has_views && sql->has_temp_names && sql->owns_sqlite)
+        rc = sql_temp_objects_renew(sql);
     sql->internal = false;
     sql->stepped = stepped;
     sql->innermost = innermost;

@@ -5,8 +5,10 @@ import json
 import pathlib
 import sqlite3
 import subprocess
+import types
 
 import kiln
+import kiln.dbapi
 from nodes import PROGRAMS, OneNode
 
 NOON = datetime.datetime(2024, 1, 5, 12, tzinfo=datetime.timezone.utc)
@@ -507,3 +509,39 @@ class Widened(OneNode):
                 self.assertEqual(len(list(client.sql("SELECT k FROM kept"))), count, url)
                 self.assertEqual(len(list(client.sql("SELECT k FROM t WHERE n = ?", ["true"]))),
                                  count, url)
+
+    def test_a_temporary_view_and_trigger_notice_a_new_type(self):
+        db = self.enterContext(kiln.open("directory"))
+        session = kiln.dbapi.connect(db, isolation_level=None)
+        self.addCleanup(session.close)
+        client = types.SimpleNamespace(sql=lambda *given: session.execute(*given).fetchall())
+
+        def add(key, value):
+            with db.write() as txn:
+                txn.container("t", create=True).add({"k": key, "n": value})
+
+        add(0, "x")
+        for text in [
+            "CREATE TEMP TABLE log(k)", "CREATE TEMP TABLE fired(k)",
+            "CREATE TEMP VIEW kept AS SELECT k FROM t WHERE n = 'true'",
+            "CREATE TEMP VIEW joined AS SELECT n FROM t FULL JOIN (SELECT '7' n) USING (n)",
+            "CREATE TEMP TRIGGER passed INSTEAD OF INSERT ON kept "
+            "BEGIN INSERT INTO fired VALUES (1); END",
+            "CREATE TEMP TRIGGER noted AFTER INSERT ON fired "
+            "BEGIN INSERT INTO log SELECT k FROM t WHERE n = 'true'; END",
+        ]:
+            client.sql(text)
+        log = "log"
+        steps = [("x", []), (2.5, []), (True, [3]), ("true", [3, 4]), (1, [3, 4])]
+        for key, (value, keys) in enumerate(steps, 1):
+            add(key, value)
+            for begin, end in ("BEGIN", "ROLLBACK"), ("SELECT 1", f"DELETE FROM {log}"):
+                client.sql(begin)
+                self.assertEqual(self.keys(client, "kept"), keys, value)
+                client.sql("INSERT INTO kept VALUES (0)")
+                self.assertEqual(self.keys(client, log), keys, value)
+                client.sql(end)
+            client.sql(f"ALTER TABLE {log} RENAME TO log{key}")
+            log = f"log{key}"
+        with self.assertRaisesRegex(kiln.dbapi.Error, "t.n in USING or NATURAL"):
+            list(client.sql("SELECT * FROM joined"))
