@@ -40,6 +40,7 @@ struct db_commit {
     bool lent;           /* it is a follower's, so the committing thread does not wait */
     atomic_uint holders; /* the committing thread, and the pending list; the last one frees it */
     struct ftk_cond changed;
+    uint64_t deadline_ns; /* of the wait for it, once its term is lost; else 0 */
     /* Only of a borrower's commit, whose snapshot has just `applied`. */
     uint64_t loan;
     struct ftk_error *refusal; /* the leader's; its status is FTK_OK until there is one */

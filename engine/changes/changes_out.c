@@ -497,20 +497,31 @@ sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *b
     resolved_wake(resolved);
 }
 
+/* The mutex is held.  The later commits of the lost term get the same deadline, because one thread
+ * waits for all receipts in turn. */
+static void
+deadlines_set(const struct changes *changes, struct db_commit *first)
+{
+    const uint64_t deadline_ns = doubt_deadline_ns(changes);
+
+    for (struct db_commit *each = first; each != NULL; each = each->next)
+        if (each->term == first->term && each->deadline_ns == 0)
+            each->deadline_ns = deadline_ns;
+}
+
 /* The mutex is held. */
 static ftk_status
 pending_await(struct changes *changes, struct db_commit *commit)
 {
     const kiln_db *db = changes->db;
-    uint64_t deadline_ns = 0;
     ftk_status rc = FTK_OK;
 
     do {
         if (commit->state != COMMIT_PENDING || changes->stopped)
             break;
-        if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
-            deadline_ns = doubt_deadline_ns(changes);
-    } while (changes__await(changes, &commit->changed, deadline_ns));
+        if (commit->deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
+            deadlines_set(changes, commit);
+    } while (changes__await(changes, &commit->changed, commit->deadline_ns));
     FTK_ASSERT(!commit->unsent || commit->state != COMMIT_PUBLISHED);
     if (commit->state == COMMIT_LOST || commit->unsent)
         rc = refuse(changes);

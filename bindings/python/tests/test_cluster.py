@@ -51,6 +51,20 @@ class Cluster(Case):
         with txn:
             return [person["name"] for person in txn.index("by_name").range()]
 
+    def test_receipts_share_one_wait_for_a_lost_quorum(self):
+        first, second = self.start(2, election_ms=2000)
+        db = self.leading(first, None, lambda: first.database("d", create=True))
+        self.add_person(db, "Ada")
+        second.close()
+        receipts = []
+        with contextlib.suppress(kiln.NotLeaderError):
+            for number in range(100):
+                with db.write() as txn:
+                    txn.collection("c", create=True)[b"n"] = b"%d" % number
+                    receipts.append(txn.commit_async())
+        for receipt in receipts[-1:]:  # a wait for each would take minutes
+            self.assertRaises((kiln.InDoubtError, kiln.NotLeaderError), receipt.wait, 60)
+
     def test_read_replica_changes_its_role(self):
         first, = self.start(1, election_ms=2000)
         address, = free_addresses(1)
