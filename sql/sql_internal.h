@@ -92,6 +92,8 @@ struct sql_column {
     uint8_t lacks;        /* see kiln_column_info; 0: it is not widened */
     bool is_marked;       /* its declaration has that set, as in sql/schema/sql_marks.h */
     bool keeps_types;     /* it has SQL_ANY_MARK */
+    bool knows_foreign;   /* the next is known; see sql/read/sql_foreign.h */
+    bool has_foreign;     /* some row has such a value */
     bool lacks_far_times; /* see sql/read/sql_shown_times.h */
     struct {
         bool is_known;
@@ -160,7 +162,8 @@ struct sql_object {
     enum sql_object_type type;
     uint64_t order; /* of creation */
     const char *name, *table, *text;
-    bool is_strict; /* a view or a trigger in kiln's dialect; see sql_quotes.h */
+    bool is_strict; /* a view or a trigger in kiln's dialect; see sql_quotes.h.  A table that has
+                       never had a foreign value; see sql/read/sql_foreign.h */
 };
 
 struct sql_items {

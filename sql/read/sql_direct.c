@@ -20,7 +20,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_sources.h"
-#include "sql/sql_read_internal.h"
+#include "sql/read/sql_foreign.h"
 
 enum { FIRST_BATCH_ROWS_MAX = 1024, SHORT_RUN_ROWS = 64 };
 enum { PROBE_ROWS = 2 }; /* a driver that wants one row may read one ahead */
@@ -69,7 +69,7 @@ is_scalar(const struct sql_table *table, int column)
 
 /* Returns the number of a scalar column, or -1. */
 static int
-column_match(const struct sql_table *table, const struct sql_node *value, bool compared)
+column_match(struct sql_table *table, const struct sql_node *value, bool compared)
 {
     char name[SQL_NAME_BYTES];
     const int column = value->kind == TREE_COLUMN && sql_token_name(value->name, name)
@@ -78,6 +78,8 @@ column_match(const struct sql_table *table, const struct sql_node *value, bool c
 
     if (column < 0 || !is_scalar(table, column) ||
         (compared && table->columns[column].collation != NULL))
+        return -1;
+    if (compared && sql_foreign_may_exist(table, column, NULL))
         return -1;
     return column;
 }
@@ -103,7 +105,7 @@ operand_match(struct sql_direct *direct, const struct sql_node *value, kiln_type
 static bool
 aggregates_match(struct sql_direct *direct, const struct sql_node *results, kiln_column *columns)
 {
-    const struct sql_table *table = direct->vtab.table;
+    struct sql_table *table = direct->vtab.table;
     const uint32_t width = direct->options.column_count;
     uint32_t i = 0;
 
@@ -140,7 +142,7 @@ aggregates_match(struct sql_direct *direct, const struct sql_node *results, kiln
 static bool
 columns_match(struct sql_direct *direct, const struct sql_node *results, kiln_column *columns)
 {
-    const struct sql_table *table = direct->vtab.table;
+    struct sql_table *table = direct->vtab.table;
     const uint32_t width = direct->options.column_count;
     uint32_t count = 0;
 
@@ -167,7 +169,7 @@ columns_match(struct sql_direct *direct, const struct sql_node *results, kiln_co
 static bool
 conditions_match(struct sql_direct *direct, const struct sql_node *all)
 {
-    const struct sql_table *table = direct->vtab.table;
+    struct sql_table *table = direct->vtab.table;
     uint32_t count = direct->options.where_count;
 
     for (const struct sql_node *at = NULL; (at = sql_conjunct_next(all, at)) != NULL;) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_offer_conditions.c -- decides which constraints are pushed down to kiln_query. */
 #include "sql/parse/sql_varying.h"
+#include "sql/read/sql_foreign.h"
 #include "sql/read/sql_inspect.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_seek.h"
@@ -112,6 +113,9 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
         return condition->column != SQL_ROWID;
     if (type == SQL_INFERRED && constraint->op != SQLITE_INDEX_CONSTRAINT_EQ)
         return false;
+    if (constraint->op != SQLITE_INDEX_CONSTRAINT_MATCH &&
+        sql_foreign_may_exist(offer->table, condition->column, offer->info))
+        return false;
     if (sql_type_has_texts(type))
         return texts_constraint_fits(offer, number, condition);
     if (type == KILN_DATETIME && !offer->table->sql->owns_sqlite)
@@ -217,7 +221,8 @@ hint_take(struct sql_offer *offer, int number)
         return;
     const struct sql_column *column = &offer->table->columns[constraint->iColumn];
 
-    if (sql_column_stores_json(column))
+    if (sql_column_stores_json(column) ||
+        sql_foreign_may_exist(offer->table, constraint->iColumn, offer->info))
         return;
     offer->literals[choice->condition_count] = NULL;
     offer->constraints[choice->condition_count] = number;

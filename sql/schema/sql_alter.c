@@ -294,7 +294,8 @@ table_rename(const struct sql_table *table, const struct sql_table *after)
                                                         .order = mark->order,
                                                         .name = after->name,
                                                         .table = after->name,
-                                                        .text = ""}));
+                                                        .text = "",
+                                                        .is_strict = mark->is_strict}));
     }
     rc = sql_declaration_put(sql, table->name, NULL, false);
 out:

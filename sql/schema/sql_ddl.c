@@ -211,9 +211,11 @@ table_define(struct sql_table *table)
     SQL_TRY(sql_columns_store(table, NULL));
     SQL_TRY(sql_constraints_define(table));
     SQL_TRY(sql_objects_purge(sql, table->name));
-    SQL_TRY(sql_object_put(
-        sql, (struct sql_object){
-                 .type = SQL_TABLE, .name = table->name, .table = table->name, .text = ""}));
+    SQL_TRY(sql_object_put(sql, (struct sql_object){.type = SQL_TABLE,
+                                                    .name = table->name,
+                                                    .table = table->name,
+                                                    .text = "",
+                                                    .is_strict = true}));
     rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
 out:
     return rc;

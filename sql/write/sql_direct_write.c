@@ -20,6 +20,7 @@
  * keeps only the rowids.  So if such an UPDATE may have many rows, a DELETE finds them instead, and
  * xUpdate evaluates the SET.
  */
+#include "sql/read/sql_foreign.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- matching -------------------------------------------------------------------------------- */
@@ -71,7 +72,9 @@ conditions_match(struct sql_write *write, const struct sql_node *all)
             return false;
         const int column = sql_plain_column(write->table, at->first);
 
-        if (column < 0 || write->table->columns[column].collation != NULL ||
+        if (column < 0 || write->table->columns[column].collation != NULL)
+            return false;
+        if (sql_foreign_may_exist(write->table, column, NULL) ||
             !sql_term_add(write, column, is_list ? at->last->first : at->last, &write->conditions))
             return false;
     }

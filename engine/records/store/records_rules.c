@@ -135,6 +135,7 @@ struct census {
     uint64_t valued[TABLE_COLUMNS_MAX / 64];
     uint64_t named[TABLE_COLUMNS_MAX / 64]; /* with a value, or with an explicit null */
     bool may_convert;                       /* SQL might store a value with another type */
+    kiln_field foreign;                     /* a column with a value that only SQL can convert */
 };
 
 static bool
@@ -224,8 +225,11 @@ item_count(const struct table_rules *rules, const struct kiln_record *record, ui
         census->valued[place / 64] |= UINT64_C(1) << place % 64;
     if (mark == 0 && (flags & COLUMN_CONVERTS) != 0)
         census->may_convert |= may_convert(rules, record, item);
-    if (mark == 0 && is_foreign(flags, item->type))
+    if (mark == 0 && is_foreign(flags, item->type)) {
         census->may_convert = true;
+        if ((flags & COLUMN_ARRAY) == 0)
+            census->foreign = item->field;
+    }
     return !is_list || (flags & COLUMN_ARRAY) != 0;
 }
 
@@ -235,6 +239,7 @@ census_begin(const struct table_rules *rules, struct census *census)
     for (uint32_t word = 0; word * 64 < rules->column_count; word++)
         census->valued[word] = census->named[word] = 0;
     census->may_convert = false;
+    census->foreign = 0;
 }
 
 /* Count the items from `number` on, up to the first that does not fit.  Returns its number. */
@@ -472,6 +477,7 @@ table_admit(struct records_txn *state, const struct dict_container *container,
     const bool is_new = write->verb == KILN_ROW_INSERT;
     const char *need = rules->needs[write->verb];
     const struct table_column *lacking = NULL;
+    kiln_field foreign = 0;
     bool prefers_sql = false;
     struct census census;
     ftk_status rc = FTK_OK;
@@ -485,6 +491,7 @@ table_admit(struct records_txn *state, const struct dict_container *container,
              (at = census_continue(rules, write->record, at, &census)) < write->record->item_count;)
             FTK_TRY(misfit_judge(state, container, write, at++));
         lacking = lacking_find(rules, &census, is_new);
+        foreign = census.foreign;
         prefers_sql = lacking != NULL || census.may_convert || rules->has_on_conflict;
     }
     if (need == NULL && !prefers_sql)
@@ -496,6 +503,11 @@ table_admit(struct records_txn *state, const struct dict_container *container,
         rc = FTK_FAIL(FTK_CONSTRAINT, "table %.64s has %s, " WITHOUT_SQL, container->name, need);
     } else if (lacking != NULL) {
         rc = lacking_refuse(state, container, lacking, is_new);
+    } else if (foreign != 0) {
+        rc = FTK_FAIL(FTK_CONSTRAINT,
+                      "column %.64s.%.64s cannot hold a boolean, an instant or an object; store an "
+                      "integer or a text",
+                      container->name, dict_field_name(state->dict, foreign));
     }
 out:
     return rc;

@@ -217,6 +217,19 @@ row_need(struct table_rules *rules, const char *need)
     rules->needs[KILN_ROW_INSERT] = rules->needs[KILN_ROW_UPDATE] = need;
 }
 
+/* Does the name of a column have a mark of sql/schema/sql_marks.h?  Then it keeps every type. */
+static bool
+has_mark(const struct stored_sql *tokens)
+{
+    static const char *const marks[] = {" /* widened */", " /* any */"};
+
+    for (size_t i = 0; i < sizeof(marks) / sizeof(*marks); i++)
+        if ((size_t)(tokens->end - tokens->at) >= strlen(marks[i]) &&
+            memcmp(tokens->at, marks[i], strlen(marks[i])) == 0)
+            return true;
+    return false;
+}
+
 /* The first token after the opening parenthesis, or after a comma. */
 static void
 definition_begin(struct reading *reading)
@@ -233,7 +246,7 @@ definition_begin(struct reading *reading)
     if (reading->column->field == 0)
         reading->lacks_field = true;
     else if (dict_column_type(reading->dict, rules->container, reading->column->field) == KILN_ANY)
-        reading->column->flags = COLUMN_ANY;
+        reading->column->flags = has_mark(&reading->tokens) ? 0 : COLUMN_ANY;
     reading->in_type = true;
     reading->type_words = 0;
 }

@@ -277,6 +277,25 @@ an_ingest_obeys(void)
     }
 }
 
+/* A search would miss them, and only the SQL library converts them. */
+static void
+an_untyped_column_takes_no_boolean_or_object(void)
+{
+    static const char marked[] = "CREATE TABLE t(a, b, c, d /* any */)";
+    kiln_field field;
+
+    table_open("CREATE TABLE t(a, b, c, d)");
+    REQUIRE_OK(kiln_container_field_define(txn, table, "d", KILN_ANY, 0, &field));
+    REQUIRE_OK(add("{\"d\":1}", 0));
+    CHECK(is_refused(add("{\"d\":true}", 0), "t.d cannot hold a boolean"));
+    CHECK(is_refused(add("{\"d\":{\"a\":1}}", 0), "t.d cannot hold a boolean"));
+    row_put("kiln.sql", "t", marked, strlen(marked));
+    commit();
+    REQUIRE_OK(add("{\"d\":true}", 0));
+    table_close();
+}
+
 TEST_MAIN("table_rules", TEST(statements_are_read_as_sqlite_does), TEST(the_key_is_the_id),
           TEST(a_run_of_adds_skips_no_rule), TEST(a_patch_of_a_large_record_obeys),
-          TEST(other_objects_bind_the_table), TEST(an_ingest_obeys))
+          TEST(other_objects_bind_the_table), TEST(an_ingest_obeys),
+          TEST(an_untyped_column_takes_no_boolean_or_object))
