@@ -100,9 +100,9 @@ struct sql_write {
     uint32_t parameter_count;
 
     /* sql_copies.c */
-    char *text;   /* of the statement */
-    bool is_step; /* of a trigger */
-    bool *copied; /* by column: it may get a copy; NULL: not known yet */
+    char *text;              /* of the statement */
+    bool is_step;            /* of a trigger */
+    struct sql_copy *copied; /* by column; NULL: not known yet */
 
     /* sql_direct_write.c */
     bool is_direct;

@@ -156,8 +156,8 @@ origin_of_column(const struct sql_table *table, const struct sql_column *column)
         origin.widened.types = SQL_TYPES_STORED & ~(uint32_t)column->lacks;
         if (column->may_repeat) /* an array reads as a text */
             origin.widened.types |= 1 << KILN_TEXT;
-        if (table->sql != NULL && table->sql->may_add_types) /* those that SQL stores */
-            origin.widened.types |= 1 << KILN_INT | 1 << KILN_TEXT;
+        if (table->sql != NULL && table->sql->may_add_types) /* a copy may have any type */
+            origin.widened.types = SQL_TYPES_STORED;
     }
     return origin;
 }

@@ -150,11 +150,12 @@ ambiguity_refuse(kiln_sql *sql, enum sql_tag tag, const char *name)
 }
 
 kiln_status
-sql_tag_resolve(kiln_sql *sql, sqlite3_value *value, enum sql_tag tag, const char *name,
-                bool *is_out)
+sql_tag_resolve(kiln_sql *sql, sqlite3_value *value, enum sql_tag tag, unsigned others,
+                const char *name, bool *is_out)
 {
-    return tag_decide(value, tag, sql->tags.read, is_out) ? KILN_OK
-                                                          : ambiguity_refuse(sql, tag, name);
+    return tag_decide(value, tag, sql->tags.read | others, is_out)
+               ? KILN_OK
+               : ambiguity_refuse(sql, tag, name);
 }
 
 /* The tags whose types may compare with this operand in another way than their twins do. */

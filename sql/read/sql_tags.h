@@ -53,9 +53,9 @@ uint8_t sql_tags_of_types(uint32_t types);
 /* The tag that a value still has, or SQL_TAG_NONE. */
 enum sql_tag sql_tag_of_value(sqlite3_value *value);
 /* Sets *is_out to whether a value, which has the shape of the tag's type, has that type.
- * errors: KILN_UNSUPPORTED (it is ambiguous). */
-kiln_status sql_tag_resolve(kiln_sql *sql, sqlite3_value *value, enum sql_tag tag, const char *name,
-                            bool *is_out);
+ * `others` is as for kiln$is.  errors: KILN_UNSUPPORTED (it is ambiguous). */
+kiln_status sql_tag_resolve(kiln_sql *sql, sqlite3_value *value, enum sql_tag tag, unsigned others,
+                            const char *name, bool *is_out);
 
 /* Notes a value that SQL reads, and tags the result of `context`, which may be NULL.  `is_json`:
  * the text stands for an object or an array.  errors: KILN_UNSUPPORTED (see kiln$meets), KILN_NOMEM. */

@@ -8,6 +8,7 @@
 #include "sql/sql_write_internal.h"
 
 enum { FIRST_CAPACITY = 64 };
+enum { TWIN_TAGS = 2 << SQL_TAG_BOOLEAN | 2 << SQL_TAG_INSTANT | 2 << SQL_TAG_OBJECT };
 
 /* ---- the texts that a write has read --------------------------------------------------------- */
 
@@ -79,6 +80,12 @@ sql_copies_free(struct sql_copies *copies)
 
 /* ---- the columns that get copies ------------------------------------------------------------- */
 
+static bool
+may_have_twins(const struct sql_column *column)
+{
+    return column->type == KILN_ANY || sql_conversion_of(column) != SQL_CONVERTS_NOTHING;
+}
+
 /* In a trigger, a parameter stands for a column of NEW or OLD. */
 static void
 target_note(struct sql_write *write, int column, const struct sql_origin *origin)
@@ -86,8 +93,17 @@ target_note(struct sql_write *write, int column, const struct sql_origin *origin
     const bool is_copy = (origin->passes & SQL_PASSES_COLUMN) != 0 || origin->of_each ||
                          ((origin->passes & SQL_PASSES_PARAMETER) != 0 && write->is_step);
 
-    if (column >= 0 && is_copy)
-        write->copied[column] = true;
+    if (column < 0)
+        return;
+    struct sql_copy *copy = &write->copied[column];
+    const struct sql_column *widened = origin->widened.column;
+
+    copy->is_copy |= is_copy;
+    copy->is_widened |= widened != NULL;
+    copy->is_typed |= widened == NULL && origin->column != NULL && may_have_twins(origin->column);
+    copy->others |= widened != NULL ? sql_tags_of_types(origin->widened.other_types) : TWIN_TAGS;
+    copy->is_own = widened == &write->table->columns[column] && !origin->widened.has_several &&
+                   copy->others == 0;
 }
 
 /* `names` is NAMES, one NAME, or NULL for all columns that an INSERT gives. */
@@ -134,6 +150,9 @@ copied_find(struct sql_write *write)
             SQL_TRY(sql_origin_find(&tracer, value, &origin));
         targets_note(write, inserts ? sql_node_child(at, TREE_NAMES) : at->first, origins);
     }
+    for (uint32_t i = 0; i < write->table->column_count; i++) /* it may read another row */
+        write->copied[i].is_own &=
+            !write->is_step && !sql_node_has(tracer.sources.tree->root, TREE_FROM);
 out:
     sql_tracer_end(&tracer);
     if (rc != KILN_OK) {
@@ -144,24 +163,37 @@ out:
 }
 
 kiln_status
+sql_copy_find(const struct sql_row *row, const struct sql_column *column, struct sql_copy *copy_out)
+{
+    struct sql_write *write = row->write;
+    const bool copies_table = row->sql->copies_table;
+    kiln_status rc = KILN_OK;
+
+    *copy_out = (struct sql_copy){.is_copy = copies_table,
+                                  .is_widened = copies_table && sql_column_is_widened(column)};
+    if (copies_table || write == NULL || write->table != row->table)
+        return rc;
+    SQL_TRY(write->copied != NULL ? KILN_OK : copied_find(write));
+    *copy_out = write->copied[column - row->table->columns];
+out:
+    return rc;
+}
+
+kiln_status
 sql_copy_shapes(const struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
                 unsigned *shapes_out)
 {
     const struct sql_copies *copies = &row->sql->copies;
     const enum sql_tag tag = sql_tag_of_value(value);
-    struct sql_write *write = row->write;
-    bool is_copy = row->sql->copies_table;
+    struct sql_copy copy;
     kiln_datum text;
     kiln_status rc = KILN_OK;
 
     *shapes_out = KILN_SHAPES_NONE;
     if (copies->count == 0)
         return rc;
-    if (!is_copy && write != NULL && write->table == row->table) {
-        SQL_TRY(write->copied != NULL ? KILN_OK : copied_find(write));
-        is_copy = write->copied[column - row->table->columns];
-    }
-    if (!is_copy || sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE)
+    SQL_TRY(sql_copy_find(row, column, &copy));
+    if (!copy.is_copy || sqlite3_value_subtype(value) == SQL_JSON_SUBTYPE)
         goto out;
     if (tag != SQL_TAG_NONE)
         *shapes_out = tag == SQL_TAG_ARRAY ? KILN_SHAPES_ARRAY : KILN_SHAPES_SCALAR;

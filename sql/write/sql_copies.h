@@ -7,6 +7,9 @@
  * has a tag (sql/read/sql_tags.h), but SQLite drops that in the temporary table of most writes.  So
  * a write also notes a hash of each such text that it reads, with the shapes that it had.  Only a
  * text that it has read in both shapes is ambiguous.
+ *
+ * Likewise, a copy from a widened column stays a boolean, an instant or an object if its target can
+ * hold that.  Its tag decides.
  */
 #ifndef SQL_COPIES_H
 #define SQL_COPIES_H
@@ -19,12 +22,24 @@ struct sql_copies {
     size_t count, capacity;
 };
 
+/* What a statement may store in one column. */
+struct sql_copy {
+    bool is_copy;
+    bool is_widened; /* the source is a widened column ... */
+    bool is_own;     /* ... and no other than this one, in the same row */
+    bool is_typed;   /* the source has no tags, but may have booleans, instants or objects */
+    uint8_t others;  /* the tags of the values that are not from a widened column */
+};
+
 struct sql_row;
 struct sql_column;
 
 /* Returns false if memory is short. */
 bool sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array);
 void sql_copies_free(struct sql_copies *copies);
+/* errors: those of sql_origin_find. */
+kiln_status sql_copy_find(const struct sql_row *row, const struct sql_column *column,
+                          struct sql_copy *copy_out);
 /* Sets *shapes_out to the kiln_shapes that a text for this column may have had.  That is
  * KILN_SHAPES_NONE unless it is a copy.  errors: those of sql_origin_find. */
 kiln_status sql_copy_shapes(const struct sql_row *row, const struct sql_column *column,

@@ -358,7 +358,7 @@ out:
     return rc;
 }
 
-/* CREATE TABLE AS keeps the types of a widened column's values, for which SQL has only twins.
+/* A copy keeps the type of a widened column's value, for which SQL has only a twin.
  * item_out->type is 0 if the value has its own type in SQL. */
 static kiln_status
 copy_type_find(const struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
@@ -368,8 +368,12 @@ copy_type_find(const struct sql_row *row, const struct sql_column *column, sqlit
     kiln_datum datum, twin = {.type = KILN_GROUP};
     char shown[SQL_TIME_BYTES];
     bool has_type = false;
-    kiln_status rc = KILN_OK;
+    struct sql_copy copy;
+    kiln_status rc = sql_copy_find(row, column, &copy);
 
+    *item_out = (kiln_item){0};
+    if (rc != KILN_OK || !copy.is_widened)
+        return rc;
     if (!sql_datum_of_value(value, &datum))
         return sql_no_memory(row->sql);
     bool is_shown = datum.type == KILN_TEXT && *(const char *)datum.data == '{' &&
@@ -381,10 +385,20 @@ copy_type_find(const struct sql_row *row, const struct sql_column *column, sqlit
                                               memcmp(shown, datum.data, datum.size) == 0);
     }
     if (is_shown)
-        rc = sql_tag_resolve(row->sql, value, tag, column->name, &has_type);
-    *item_out = (kiln_item){.field = column->path[0], .integer = twin.integer};
+        rc = sql_tag_resolve(row->sql, value, tag, copy.others, column->name, &has_type);
+    *item_out = (kiln_item){.field = column->path[column->path_count - 1], .integer = twin.integer};
     item_out->type = has_type ? (kiln_type)twin.type : 0;
     return rc;
+}
+
+/* Has the run read a boolean, an instant or an object that the column could hold? */
+static bool
+may_get_type(const struct sql_row *row, const struct sql_column *column)
+{
+    const unsigned typed = 1 << SQL_TAG_BOOLEAN | 1 << SQL_TAG_INSTANT | 1 << SQL_TAG_OBJECT;
+
+    return (row->sql->tags.read & typed) != 0 && !sql_column_stores_json(column) &&
+           sql_type_of(row->table, (int)(column - row->table->columns)) == SQL_INFERRED;
 }
 
 /* A path through an array has no single place for a value. */
@@ -419,7 +433,7 @@ value_set(struct sql_row *row, const struct sql_column *column, sqlite3_value *v
         return item_set(row, column, NULL, appends);
     if (type == SQLITE_TEXT && !is_json && takes_arrays(table, column))
         SQL_TRY(value_is_array(row, column, value, &is_json));
-    if (row->sql->copies_table && sql_column_is_widened(column))
+    if (may_get_type(row, column))
         SQL_TRY(copy_type_find(row, column, value, &item));
     if (is_json || item.type == KILN_GROUP) {
         row->checks_unique |= column->in_unique;
@@ -518,6 +532,32 @@ out:
     return rc;
 }
 
+/* The value is equal in SQL to the stored one.  Has it that type too?  `stored` is 0 for a type of
+ * SQL's own. */
+static kiln_status
+type_is_old(const struct sql_row *row, const struct sql_column *column, sqlite3_value *value,
+            kiln_type stored, bool *old_out)
+{
+    struct sql_copy copy;
+    kiln_item item = {0};
+    kiln_status rc = KILN_OK;
+
+    if (row->given == NULL) { /* in a temporary trigger, an old value has at least been read */
+        *old_out = stored == 0 || !sql_column_is_widened(column) || may_get_type(row, column);
+        return rc;
+    }
+    if (stored == 0 && !may_get_type(row, column))
+        return rc;
+    SQL_TRY(sql_copy_find(row, column, &copy));
+    if (copy.is_own || copy.is_typed)
+        goto out;
+    if (may_get_type(row, column))
+        SQL_TRY(copy_type_find(row, column, value, &item));
+    *old_out = item.type == stored;
+out:
+    return rc;
+}
+
 /* UPDATE ... FROM passes the old values instead of marking columns as unchanged.  Writing them back
  * would drop further occurrences of a field, and let a nested column undo a change of its group. */
 static kiln_status
@@ -535,6 +575,10 @@ value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value
     if (!sql_datum_of_value(value, &now))
         return sql_no_memory(sql);
     SQL_TRY(sql_value_of_column(sql, column, row->old, &old, &json));
+    kiln_type stored = json != NULL && json[0] == '{' ? KILN_GROUP : 0;
+
+    if (old.type == KILN_BOOL || old.type == KILN_DATETIME)
+        stored = (kiln_type)old.type;
     if (old.type == KILN_BOOL)
         old.type = KILN_INT;
     if (old.type == KILN_DATETIME && now.type == KILN_TEXT &&
@@ -548,6 +592,8 @@ value_is_old(struct sql_row *row, const struct sql_column *column, sqlite3_value
         SQL_TRY(sql_copy_shapes(row, column, value, &shapes));
         *old_out = shapes != (json != NULL ? KILN_SHAPES_SCALAR : KILN_SHAPES_ARRAY);
     }
+    if (*old_out && column->type == KILN_ANY)
+        rc = type_is_old(row, column, value, stored, old_out);
 out:
     sqlite3_free(json);
     return rc;

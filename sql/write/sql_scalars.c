@@ -67,6 +67,8 @@ leaf_match(struct sql_write *write, const struct sql_node *node, struct sql_scal
 
     if (column < 0)
         return node->kind == TREE_NULL;
+    if (sql_column_is_widened(&write->table->columns[column])) /* a copy needs its tag */
+        return false;
     scalar->kind = write->verb == SQL_INSERT && sql_token_names(node->qualifier, "excluded")
                        ? EXCLUDED
                        : COLUMN;

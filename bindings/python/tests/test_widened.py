@@ -334,7 +334,8 @@ class Widened(OneNode):
         queries = [f"SELECT k FROM @ WHERE {condition} ORDER BY k" for condition in [
             "n = ?1", "n < ?1", "n >= ?1", "n IN (?1, 5)", "k < 6 AND n = ?1", "(n, k) > (?1, 0)",
             "n IN (SELECT n FROM @ WHERE k = 6 OR n = ?1)"]] + [
-            "SELECT count(*) FROM @ WHERE n = ?1", "SELECT n FROM @ WHERE n <= ?1 ORDER BY n LIMIT 4"]
+            "SELECT count(*) FROM @ WHERE n = ?1",
+            "SELECT n FROM @ WHERE n <= ?1 ORDER BY n LIMIT 4"]
         others = ["SELECT n FROM @ WHERE n NOT NULL ORDER BY n LIMIT 9", "SELECT min(n) FROM @",
                   "SELECT max(n) FROM @", "SELECT n, count(*) FROM @ GROUP BY n",
                   "SELECT k FROM @ WHERE n LIKE '%01-05%'",
@@ -358,7 +359,7 @@ class Widened(OneNode):
             cases = [(text, [value]) for text in queries for value in shown]
             with kiln.open(f"directory{number}") as db:
                 for text, given in cases + [(text, []) for text in others]:
-                    found, expected = ([tuple(row) for row in db.sql(text.replace("@", name), given)]
+                    found, expected = (list(map(tuple, db.sql(text.replace("@", name), given)))
                                        for name in "tu")
                     self.assertEqual(found, expected, (kind, text, given))
 
@@ -579,3 +580,58 @@ class Widened(OneNode):
             log = f"log{key}"
         with self.assertRaisesRegex(kiln.dbapi.Error, "t.n in USING or NATURAL"):
             list(client.sql("SELECT * FROM joined"))
+
+    def mixed(self, client, name, values):
+        client.transact(kiln.Batch().define_container(name))
+        for key, value in enumerate(values, 1):
+            client.put(name, key, {"k": key, "n": value})
+
+    def stored(self, client, name):
+        """The representations, because Python takes True for 1."""
+        ids = list(client.sql(f"SELECT rowid FROM {name} ORDER BY k"))
+        return [repr(client.get(name, row[0])["n"]) for row in ids]
+
+    def test_an_update_stores_the_twin_of_a_value(self):
+        values, twins = [True, NOON, {"a": 1}], [1, "2024-01-05 12:00:00", '{"a":1}']
+        for url, client in self.targets():
+            self.mixed(client, "t", values)
+            before = self.stored(client, "t")
+            for text in ["UPDATE t SET n = n", "UPDATE t SET k = k + 0",
+                         "UPDATE t SET k = o.k FROM t o WHERE o.k = t.k"]:
+                client.sql(text)
+                self.assertEqual(self.stored(client, "t"), before, (url, text))
+            for key, twin in enumerate(twins, 1):
+                client.sql("UPDATE t SET n = ? WHERE k = ?", [twin, key])
+            self.assertEqual(self.stored(client, "t"), list(map(repr, twins)), url)
+
+    def test_a_copy_keeps_its_type(self):
+        for url, client in self.targets():
+            self.mixed(client, "t", [True, NOON, {"a": 1}, 7, "x"])
+            self.mixed(client, "u", [7, "x"])
+            before = self.stored(client, "t")
+            for text in ["INSERT INTO u SELECT * FROM t",
+                         "INSERT INTO u(n, k) SELECT n, k FROM t ORDER BY -k"]:
+                client.sql("DELETE FROM u")
+                client.sql(text)
+                self.assertEqual(self.stored(client, "u"), before, (url, text))
+            client.sql("UPDATE u SET n = 0")
+            client.sql("UPDATE u SET n = (SELECT n FROM t WHERE t.k = u.k)")
+            self.assertEqual(self.stored(client, "u"), before, url)
+            client.sql("UPDATE u SET n = k WHERE n = 'true'")
+            self.assertEqual(self.stored(client, "u")[0], "1", url)
+
+    def test_a_copy_of_twins_is_right_or_fails(self):
+        for url, client in self.targets():
+            self.mixed(client, "t", [True, 1, "x"])
+            self.mixed(client, "u", [7, "x"])
+            client.sql("DELETE FROM u")
+            before = self.stored(client, "t")
+            rows = client.sql("INSERT INTO u SELECT * FROM t WHERE k = 1 RETURNING n = 'true'")
+            self.assertEqual([row[0] for row in rows], [1], url)
+            client.sql("DELETE FROM u")
+            with self.assertRaisesRegex(kiln.Error, AMBIGUOUS):
+                client.sql("INSERT INTO u SELECT * FROM t ORDER BY -k")
+            client.sql("INSERT INTO u SELECT * FROM t")
+            client.sql("UPDATE t SET n = n")
+            for name in "tu":
+                self.assertEqual(self.stored(client, name), before, url)
