@@ -53,9 +53,9 @@ class Streams(Case):
         self.assertEqual(integers(container), [2, 3])
 
     def test_a_second_request_after_a_refusal_fails_too(self):
-        rows = self.db.sql(NUMBERS + "SELECT iif(i = 5000, 'x', i) AS odd FROM n")
-        self.assertRaisesRegex(kiln.ConstraintError, '"odd".*row 5000', integers, rows)
-        self.assertRaisesRegex(kiln.StateError, '"odd".*row 5000', integers, rows)
+        rows = self.db.sql(NUMBERS + "SELECT iif(i = 5000, CAST(x'ff' AS TEXT), 'x') AS odd FROM n")
+        self.assertRaisesRegex(kiln.ConstraintError, '"odd".*not UTF-8', integers, rows)
+        self.assertRaisesRegex(kiln.StateError, '"odd".*not UTF-8', integers, rows)
 
     def test_a_container_is_read_again_after_a_write(self):
         with self.db.write() as txn:
