@@ -3,7 +3,7 @@
  * tests/crash/test_concurrent_kills.c -- concurrent transactions in threads and in processes that
  * are killed, among locking writers, merges and compression.
  *
- * The rules of tests/support/ledger.h must hold throughout, and no acknowledged commit is lost.
+ * The rules of tests/support/serial_rules.h must hold throughout, and no acknowledged commit is lost.
  */
 #include <signal.h>
 #include <stdatomic.h>
@@ -14,8 +14,8 @@
 
 #include "ftk/thread.h"
 #include "tests/support/forced_layers.h"
-#include "tests/support/ledger.h"
 #include "tests/support/process_testing.h"
+#include "tests/support/serial_rules.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { PROCESSES = 2, THREADS = 3, WORKERS = PROCESSES * THREADS, LIFE_COMMITS = 60, KILLS = 6 };

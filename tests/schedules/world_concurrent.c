@@ -4,10 +4,10 @@
  * writer and a checkpoint.
  *
  * The durabilities are mixed.  So a check meets commits that are not published yet, and a snapshot
- * may begin while leaves are changed in place.  The rules of tests/support/ledger.h must hold.
+ * may begin while leaves are changed in place.  The rules of tests/support/serial_rules.h must hold.
  */
 #include "tests/schedules/schedule_world.h"
-#include "tests/support/ledger.h"
+#include "tests/support/serial_rules.h"
 
 enum { WORKERS = 3, TRANSACTIONS = 5, STAND_STEPS = 200 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/support/ledger.h -- transactions that keep three rules only if they are serializable.
+ * tests/support/serial_rules.h -- transactions that keep three rules only if they are serializable.
  *
  * 1. The accounts sum to zero.  A lost update breaks this.
  * 2. At least one of two guards is on duty.  Write skew breaks this.
@@ -9,8 +9,8 @@
  * Each transaction also increments its worker's counter, which shows a commit that is lost or
  * repeated.  A broken rule is returned as KILN_CONSTRAINT, with a message.
  */
-#ifndef TESTS_SUPPORT_LEDGER_H
-#define TESTS_SUPPORT_LEDGER_H
+#ifndef TESTS_SUPPORT_SERIAL_RULES_H
+#define TESTS_SUPPORT_SERIAL_RULES_H
 
 #include <string.h>
 
