@@ -18,7 +18,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static bool
 unpack_all(int fd, size_t read_bytes, uLong *sum_out)
 {
-    const struct ftk_unpack_options options = {fd, 0, load_archive_formats, .several = true};
+    const struct ftk_unpack_options options = {
+        .fd = fd, .formats = load_archive_formats, .several = true};
     struct ftk_unpacker *unpacker;
     struct ftk_buffer bytes = {0};
     ftk_status rc = ftk_unpack_open(&options, &unpacker);
