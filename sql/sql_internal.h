@@ -89,6 +89,7 @@ struct sql_column {
     bool unique;          /* it is the only part of a unique index */
     bool in_unique;       /* it is any part of one */
     bool in_index;        /* it is a part of any index */
+    bool leads_index;     /* it is the first part of one */
     uint8_t lacks;        /* see kiln_column_info; 0: it is not widened */
     bool is_marked;       /* its declaration has that set, as in sql/schema/sql_marks.h */
     bool keeps_types;     /* it has SQL_ANY_MARK */

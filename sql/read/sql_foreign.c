@@ -2,6 +2,8 @@
 /* sql/read/sql_foreign.c -- see sql/read/sql_foreign.h. */
 #include "sql/read/sql_foreign.h"
 
+#include "sql/sql_schema_internal.h"
+
 enum { SMALL_TABLE_ROWS = 10000 };
 
 static bool
@@ -74,7 +76,7 @@ sql_foreign_may_exist(struct sql_table *table, int column, const sqlite3_index_i
     if (sql_read(reader) != KILN_OK ||
         kiln_container_count(reader->txn, table->container, &count) != KILN_OK)
         return true;
-    const bool is_cheap = own->in_index || count <= SMALL_TABLE_ROWS;
+    const bool is_cheap = own->leads_index || count <= SMALL_TABLE_ROWS;
 
     if (!is_cheap && (info == NULL || !plan_scans(table, info)))
         return true;
@@ -83,4 +85,33 @@ sql_foreign_may_exist(struct sql_table *table, int column, const sqlite3_index_i
     own->knows_foreign = rc == KILN_OK || rc == KILN_NOTFOUND;
     own->has_foreign = rc != KILN_NOTFOUND;
     return own->has_foreign;
+}
+
+kiln_status
+sql_foreign_survey(const struct sql_table *table, bool *may_mark_out)
+{
+    *may_mark_out = false;
+    for (int column = 0; column < (int)table->column_count; column++) {
+        if (!needs_search(table, column))
+            continue;
+        const kiln_status rc = foreign_find(table, column, table->sql->txn);
+
+        *may_mark_out = rc == KILN_NOTFOUND;
+        if (rc != KILN_NOTFOUND)
+            return sql_kiln(table->sql, rc);
+    }
+    return KILN_OK;
+}
+
+kiln_status
+sql_foreign_mark(const struct sql_table *table)
+{
+    const struct sql_object *mark = sql_object_find(table->sql, SQL_TABLE, table->name);
+
+    return sql_object_put(table->sql, (struct sql_object){.type = SQL_TABLE,
+                                                          .order = mark != NULL ? mark->order : 0,
+                                                          .name = table->name,
+                                                          .table = table->name,
+                                                          .text = "",
+                                                          .is_strict = true});
 }

@@ -8,8 +8,9 @@
  * An index can differ from its rows only if its key calls a function of the program that has
  * changed.  So REINDEX computes the keys of expression indexes again.  It also gives an index the
  * rows that CREATE INDEX would give it now (sql_partial_read).  One from an import or an earlier
- * release has others.
+ * release has others.  And it marks a table that has no foreign value (sql/read/sql_foreign.h).
  */
+#include "sql/read/sql_foreign.h"
 #include "sql/schema/sql_partial.h"
 #include "sql/schema/sql_statistics.h"
 
@@ -60,6 +61,20 @@ out:
 }
 
 static kiln_status
+table_mark(struct request *request, const struct sql_table *table)
+{
+    bool may_mark;
+    kiln_status rc;
+
+    SQL_TRY(sql_foreign_survey(table, &may_mark));
+    request->has_work |= may_mark;
+    if (request->writes && may_mark)
+        rc = sql_foreign_mark(table);
+out:
+    return rc;
+}
+
+static kiln_status
 keys_compute(void *context)
 {
     struct request *request = context;
@@ -75,6 +90,7 @@ keys_compute(void *context)
         request->has_work |= has_computed_key(table);
         if (request->writes && has_computed_key(table))
             SQL_TRY(sql_keys_rewrite(table, true));
+        SQL_TRY(table_mark(request, table));
     }
     for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */
         if (request->container == 0 || sql->tables[i]->container == request->container)

@@ -363,6 +363,26 @@ class Widened(OneNode):
                                        for name in "tu")
                     self.assertEqual(found, expected, (kind, text, given))
 
+    def test_reindex_gives_an_earlier_table_its_whole_index(self):
+        query = "SELECT k FROM t WHERE k = 1 AND n <= 1"
+        with kiln.open("directory") as db:
+            with db.write() as txn:
+                txn.define_field("n", kiln.Type.ANY)
+                txn.container("t", create=True).add_many(
+                    [{"k": 1, "n": value} for value in [True, *range(2, 10002)]])
+            with db.write() as txn:
+                txn.collection("kiln.sql", create=True)[b"t"] = b"CREATE TABLE t(k INTEGER, n)"
+            db.sql("CREATE INDEX t_n ON t(k, n)")
+        plans = []
+        for step in ["REINDEX", "UPDATE t SET n = 0 WHERE n = 1", "REINDEX"]:
+            with kiln.open("directory") as db:
+                db.sql(step)
+            with kiln.open("directory") as db:
+                self.assertEqual(len(list(db.sql(query))), 1)
+                plans.append([row[3] for row in db.sql("EXPLAIN QUERY PLAN " + query)])
+        self.assertEqual(plans[0], plans[1])
+        self.assertNotEqual(plans[1], plans[2])
+
     def test_a_copy_keeps_its_shape(self):
         text, rows = '["a"]', [{"k": 1, "s": '["a"]'}, {"k": 2, "s": ["b"]}, {"k": 3, "s": "x"}]
         for url, client in self.targets():
