@@ -459,7 +459,6 @@ is_rarely_read(const kiln_txn *txn, const struct tree *tree, const struct writes
 /*
  * The leaves that these writes may read or copy without being wasteful.  A large value adds only
  * its reference to a leaf.  But if it is so large that layers look up its key, they save no read.
- * Merges write such values again, so layers pay only if most puts need a leaf of their own.
  */
 static uint64_t
 leaves_allowed(const kiln_txn *txn, const struct writes *writes)
@@ -469,7 +468,7 @@ leaves_allowed(const kiln_txn *txn, const struct writes *writes)
 
     if (each >= LAYERS_ERASED_PAGES * page_bytes || each < page_bytes / AMPLIFICATION_MIN / 2)
         return leaves;
-    return writes->count / 2;
+    return writes->count / (value_is_large(txn->db, 0, each) ? SHARED_WRITES : 2);
 }
 
 static bool
