@@ -3,7 +3,7 @@
  * tests/crash/test_concurrent_kills.c -- concurrent transactions in threads and in processes that
  * are killed, among locking writers, merges and compression.
  *
- * The rules of tests/support/serial_rules.h must hold throughout, and no acknowledged commit is lost.
+ * The rules of tests/support/serial_rules.h must always hold, and no acknowledged commit is lost.
  */
 #include <signal.h>
 #include <stdatomic.h>

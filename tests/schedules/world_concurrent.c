@@ -4,7 +4,8 @@
  * writer and a checkpoint.
  *
  * The durabilities are mixed.  So a check meets commits that are not published yet, and a snapshot
- * may begin while leaves are changed in place.  The rules of tests/support/serial_rules.h must hold.
+ * may begin while leaves are changed in place.
+ * The rules of tests/support/serial_rules.h must hold.
  */
 #include "tests/schedules/schedule_world.h"
 #include "tests/support/serial_rules.h"
