@@ -6,8 +6,11 @@
  * *cramped* when less than the reserve remains for it.  That space is the sum of:
  *
  *   - the free space of the disk;
- *   - the log, except for the entries that the group cannot release yet;
+ *   - the log;
  *   - the free pages of the replica's own file, which no other replica can use.
+ *
+ * The entries that the group cannot release yet are subtracted.  Those that are not written yet
+ * count too, because a writer can be faster than the log.
  *
  * Three limits follow from the disk:
  *
@@ -87,7 +90,8 @@ group_is_cramped(const struct group *group)
         return disk_is_short(disk);
     held = group_log_weight(&group->log, group->applied.index - group->applied.unfinished,
                             group->log.last);
-    free_bytes = disk->free_bytes + disk->log_bytes - min_u64(held, disk->log_bytes);
+    free_bytes = disk->free_bytes + disk->log_bytes;
+    free_bytes -= min_u64(held, free_bytes);
     return free_bytes < disk->reserve_bytes &&
            free_bytes + machine->ops->spare_bytes(machine->state) < disk->reserve_bytes;
 }

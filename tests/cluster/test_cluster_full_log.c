@@ -302,9 +302,12 @@ embedded_node_outlives_too_much_data(void)
 
     if (!embedded_begin())
         return;
-    /* The log of one transaction would exceed the disk. */
-    CHECK_EQ(values_put(0, 1, 2000), KILN_NOSPACE);
-    RIG_UNTIL(values_put(0, 1, 1) == KILN_OK);
+    /* The log of one transaction would exceed the disk.  In some rounds the writer is far ahead of
+     * the log's writes. */
+    for (int round = 0; round < 10; round++) {
+        CHECK_EQ(values_put(0, 1, 2000), KILN_NOSPACE);
+        RIG_UNTIL(values_put(0, 1, 1) == KILN_OK);
+    }
 
     for (unsigned first = 0; first < LONG_KEYS; first += BATCH)
         RIG_UNTIL(long_keys_change(first, BATCH, PUT) == KILN_OK);
