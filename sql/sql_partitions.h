@@ -63,6 +63,8 @@ struct sql_column_info {
  * begin with SQL_TEXT_PREFIX, and then with one of two letters. */
 #define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
 #define SQL_OBJECTS "kiln.schema"   /* the collection with the rest of the schema */
+/* The collection of a partitioned database: a container's number -> its next key, both decimal. */
+#define SQL_COUNTERS "kiln.sequences"
 #define SQL_TEXT_PREFIX "sql:"
 #define SQL_TEXT_DECLARATION "d"
 #define SQL_TEXT_OBJECT "o"
@@ -211,7 +213,7 @@ struct sql_placing {
 struct sql_remote {
     void *context;
     /* Not NULL: the records are instead in this session's database (sql_base.h).  Then `place` only
-     * sees the row, and `rewrite`, `key_next` and `survey` are not called. */
+     * sees the row, and `rewrite`, `key_next`, `counter_*` and `survey` are not called. */
     kiln_sql *base;
     /* Add every record that the filter selects, unless the transaction has had it. */
     kiln_status (*fetch)(void *context, kiln_container container, const struct sql_filter *filter,
@@ -227,6 +229,11 @@ struct sql_remote {
     /* An unused value for the INTEGER PRIMARY KEY. */
     kiln_status (*key_next)(void *context, kiln_container container, kiln_field key,
                             int64_t *key_out);
+    /* The counter of AUTOINCREMENT: the highest key that counts as used, or 0.  Setting it only
+     * raises it, unless it `replaces`. */
+    kiln_status (*counter_get)(void *context, kiln_container container, int64_t *last_out);
+    kiln_status (*counter_set)(void *context, kiln_container container, int64_t last,
+                               bool replaces);
     /* Set placing->id.  `key` is the INTEGER PRIMARY KEY, or 0. */
     kiln_status (*place)(void *context, struct sql_placing *placing, kiln_field key);
     /* The merged survey of a table, borrowed until the next call. */

@@ -100,6 +100,8 @@ change_refuse(void *workspace, kiln_container container, uint64_t id)
 ftk_status
 client_sql_may_define(struct client_workspace *workspace)
 {
+    if (workspace->txn.replaces_counter)
+        return client_sql_mixture_refuse(workspace);
     return client_sql_changes_each(workspace, 0, change_refuse, workspace);
 }
 
@@ -289,6 +291,7 @@ batch_build(struct client_workspace *workspace, struct words *batch)
     struct commit commit = {.workspace = workspace};
     ftk_status rc;
 
+    FTK_TRY(client_sql_counters_settle(workspace, &commit.writes));
     FTK_TRY(client_sql_changes_each(workspace, 0, change_add, &commit));
     spans_append(&commit.writes, rider->writes, rider->write_count);
     commit.writes.bytes.failed |= commit.removals.bytes.failed;

@@ -2,22 +2,25 @@
 /*
  * client/sql/client_sql_keys.c -- the keys and ids of new rows.
  *
- * The highest key of a table is in no one partition.  So each table has a counter in the collection
- * SEQUENCES, from which a workspace reserves a *block* of numbers.  Its first block lies above all
- * keys that exist.  The counter only avoids collisions: the commit fails if a new key is in use.
+ * The highest key of a table is in no one partition.  So each table has a *counter* in the
+ * collection SQL_COUNTERS.  Each statement that generates keys advances it, so its keys are higher
+ * than all that were generated before it began.  A statement that needs many reserves growing
+ * *blocks*.  A later statement may use the rest of a block only if the counter has not moved since.
+ * A workspace's first key also lies above all keys that exist.
  *
- * A program may also give a key from another workspace's block.  A statement outside a transaction
- * is then repeated.  Inside one the program sees the key before the commit, so the key is looked up
- * first.  After a few keys, the block moves above the highest instead.
+ * With AUTOINCREMENT, the commit first moves the counter past the keys that the program has given.
+ *
+ * Other writers may use a key that the counter has not reached, and then the commit fails.  A
+ * statement outside a transaction is repeated.  Inside one the program sees the key before the
+ * commit, so the key is looked up first.  After a few keys, the block moves above the highest.
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "client/sql/client_sql_workspace.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
-
-#define SEQUENCES "kiln.sequences"
 
 enum {
     BLOCK_MAX = 1024,     /* a block is twice the previous one, so a few rows leave a small gap */
@@ -28,10 +31,19 @@ enum {
 struct sequence {
     kiln_container container;
     int64_t next, end; /* of the block; `next` is above every key that this workspace has given */
-    int64_t size;      /* of the last block; 0: the next one must be above all keys */
+    int64_t size;      /* of the last block */
+    int64_t taken;     /* the counter is past this number, and so is every block that is usable */
     int64_t gap;
-    uint32_t lookups; /* in this transaction */
-    bool is_fresh;    /* this transaction has found no key from `next` on */
+    uint64_t statement; /* that has reserved the last block */
+    bool is_past_all;   /* a block has been above all keys */
+    uint32_t lookups;   /* in this transaction */
+    bool is_fresh;      /* this transaction has found no key from `next` on */
+};
+
+/* The value of a MARK_COUNTER. */
+struct counter_change {
+    int64_t last;  /* the highest key that counts as used */
+    bool replaces; /* the transaction has written sqlite_sequence, so the counter may go down */
 };
 
 /* An element of kept.keys. */
@@ -80,7 +92,8 @@ client_sql_keys_discard(struct client_workspace *workspace)
 
     ftk_buffer_release(&kept->keys);
     for (size_t i = 0; i < kept->sequences.size / sizeof(*sequences); i++) {
-        sequences[i].end = sequences[i].size = 0;
+        sequences[i].end = 0;
+        sequences[i].is_past_all = false;
         sequences[i].gap = kept->collisions > 1 ? COLLISION_GAP : 0;
     }
 }
@@ -106,7 +119,7 @@ sequence_find(struct client_workspace *workspace, kiln_container container,
 static void
 counter_name(const char *operation, kiln_container container, struct words *words)
 {
-    client_words_texts(words, operation, SEQUENCES);
+    client_words_texts(words, operation, SQL_COUNTERS);
     client_words_number(words, container);
 }
 
@@ -136,15 +149,15 @@ out:
     return rc;
 }
 
-/*
- * Reserve a block in one round of requests.  With `refreshes`, that also asks each partition for its
- * highest key, which may leave the block empty.
- *
- * errors: FTK_CONFLICT (try again).
- */
+struct reservation {
+    int64_t least, size;
+    bool refreshes; /* also ask each partition for its highest key; the block may then be empty */
+};
+
+/* Reserve a block in one round of requests.  errors: FTK_CONFLICT (try again). */
 static ftk_status
-block_reserve(struct client_workspace *workspace, struct numbering numbering,
-              struct sequence *sequence, int64_t size, bool refreshes)
+block_try(struct client_workspace *workspace, struct numbering numbering, struct sequence *sequence,
+          struct reservation wanted)
 {
     const struct partition_map *map = workspace->reading.call->map;
     const kiln_field field = numbering.container->id_field == 0 ? numbering.field : 0;
@@ -152,7 +165,7 @@ block_reserve(struct client_workspace *workspace, struct numbering numbering,
         1,
         {{KILN_OP_LT, {&field, field != 0, 0}, {KILN_INT, .integer = PARTITION_KEYS_END}}},
         {.limit = 1, .count = 1, .descending = 1, .keys = {field}}};
-    const uint32_t count = 1 + (refreshes ? map->partition_count : 0);
+    const uint32_t count = 1 + (wanted.refreshes ? map->partition_count : 0);
     struct client_request *requests = NULL;
     const struct ftk_span *spans;
     struct words words = {0};
@@ -160,8 +173,8 @@ block_reserve(struct client_workspace *workspace, struct numbering numbering,
     ftk_status rc;
 
     counter_name("KEYRESERVE", sequence->container, &words);
-    client_words_number(&words, (uint64_t)sequence->next);
-    client_words_number(&words, (uint64_t)size);
+    client_words_number(&words, (uint64_t)wanted.least);
+    client_words_number(&words, (uint64_t)wanted.size);
     client_words_texts(&words, "SQLREAD", numbering.container->name);
     client_words_texts(&words, "", NULL);
     ftk_buffer_clear(&workspace->bytes);
@@ -177,8 +190,12 @@ block_reserve(struct client_workspace *workspace, struct numbering numbering,
     FTK_TRY(client_send(workspace->reading.call, requests, count));
     for (uint32_t i = 0; i < count; i++)
         FTK_TRY(requests[i].reply->count == 1 ? FTK_OK : client_answer_malformed());
-    sequence->next = requests->reply->elements->integer;
-    sequence->end = sequence->next + size;
+    const int64_t first = requests->reply->elements->integer;
+
+    FTK_TRY(first >= wanted.least ? FTK_OK : client_answer_malformed());
+    if (first != sequence->end && first > sequence->next)
+        sequence->next = first;
+    sequence->end = first + wanted.size;
     for (uint32_t i = 1; i < count; i++) {
         FTK_TRY(highest_take(workspace, requests[i].reply, field, &highest));
         sequence_pass(sequence, numbering, highest);
@@ -191,36 +208,56 @@ out:
     return rc == FTK_IN_DOUBT ? FTK_CONFLICT : rc;
 }
 
+static ftk_status
+block_reserve(struct client_workspace *workspace, struct numbering numbering,
+              struct sequence *sequence, struct reservation wanted)
+{
+    uint32_t round = 0;
+    ftk_status rc;
+
+    for (;;) {
+        FTK_TRY(client_call_check(workspace->reading.call));
+        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+        rc = block_try(workspace, numbering, sequence, wanted);
+        if (client_workspace_follow(workspace, round, &rc))
+            round++;
+        else if (rc != FTK_CONFLICT)
+            break;
+    }
+out:
+    return rc;
+}
+
 /* ---- taking a number ---- */
 
 static ftk_status
 number_take(struct client_workspace *workspace, struct numbering numbering,
             struct sequence *sequence, int64_t *number_out)
 {
-    const int64_t size = sequence->size == 0          ? 1
-                         : sequence->size < BLOCK_MAX ? 2 * sequence->size
-                                                      : BLOCK_MAX;
-    bool refreshes =
-        sequence->size == 0 || (!sequence->is_fresh && sequence->lookups == LOOKUPS_MAX);
-    uint32_t round = 0;
+    const bool tires = !sequence->is_fresh && sequence->lookups == LOOKUPS_MAX;
+    struct reservation wanted = {.size = 1, .refreshes = !sequence->is_past_all || tires};
+    bool must_ask = wanted.refreshes;
     ftk_status rc = FTK_OK;
 
-    while (refreshes || sequence->next >= sequence->end) {
-        FTK_TRY(client_call_check(workspace->reading.call));
-        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
-        rc = block_reserve(workspace, numbering, sequence, size, refreshes);
-        if (client_workspace_follow(workspace, round, &rc)) {
-            round++;
-        } else if (rc != FTK_CONFLICT) {
-            FTK_TRY(rc);
-            sequence->is_fresh |= refreshes;
-            sequence->size = size;
-            sequence->gap = refreshes = false;
-        }
+    if (sequence->statement == workspace->kept.statement)
+        wanted.size = sequence->size < BLOCK_MAX ? 2 * sequence->size : BLOCK_MAX;
+    else
+        must_ask = true;
+    while (must_ask || sequence->next >= sequence->end) {
+        wanted.least = sequence->next;
+        FTK_TRY(block_reserve(workspace, numbering, sequence, wanted));
+        sequence->is_fresh |= wanted.refreshes;
+        sequence->is_past_all = true;
+        sequence->statement = workspace->kept.statement;
+        sequence->size = wanted.size;
+        sequence->gap = 0;
+        must_ask = wanted.refreshes = false;
     }
     if (sequence->next >= PARTITION_KEYS_END / numbering.stride)
         return FTK_FAIL(FTK_TOOBIG, "table %.64s has no next key", numbering.container->name);
-    *number_out = sequence->next++ * numbering.stride;
+    FTK_REQUIRE(sequence->next > sequence->taken);
+    sequence->taken = sequence->next++;
+    *number_out = sequence->taken * numbering.stride;
 out:
     return rc;
 }
@@ -461,6 +498,146 @@ client_sql_place(void *context, struct sql_placing *placing, kiln_field key)
         FTK_TRY(number_next(workspace, numbering, &number));
         placing->id = (uint64_t)number;
     }
+out:
+    return rc;
+}
+
+/* ---- AUTOINCREMENT and sqlite_sequence ---- */
+
+/* It is zero if the transaction has none. */
+static ftk_status
+change_get(struct client_workspace *workspace, kiln_container container,
+           struct counter_change *change_out)
+{
+    uint8_t key[MARK_BYTES];
+    kiln_slice value;
+    const ftk_status rc =
+        kiln_get(workspace->txn.handle, workspace->marks,
+                 client_mark(MARK_COUNTER, container, 0, key), MARK_BYTES, &value);
+
+    memset(change_out, 0, sizeof(*change_out));
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    FTK_REQUIRE(value.size == sizeof(*change_out));
+    memcpy(change_out, value.data, value.size);
+    return FTK_OK;
+}
+
+kiln_status
+client_sql_counter_set(void *context, kiln_container container, int64_t last, bool replaces)
+{
+    struct client_workspace *workspace = context;
+    struct counter_change change;
+    struct numbering numbering;
+    uint8_t key[MARK_BYTES];
+    ftk_status rc;
+
+    FTK_TRY(numbering_find(workspace, container, &numbering));
+    FTK_TRY(change_get(workspace, container, &change));
+    if (replaces && last >= PARTITION_KEYS_END)
+        return FTK_FAIL(FTK_TOOBIG, "a counter of sqlite_sequence over partitions is below 2^62");
+    if (!replaces && (last <= change.last || last >= PARTITION_KEYS_END))
+        goto out;
+    change.last = last > 0 ? last : 0;
+    change.replaces |= replaces;
+    workspace->txn.has_counters = true;
+    workspace->txn.replaces_counter |= replaces;
+    rc = kiln_put(workspace->txn.handle, workspace->marks,
+                  client_mark(MARK_COUNTER, container, 0, key), MARK_BYTES, &change, sizeof(change),
+                  0);
+out:
+    return rc;
+}
+
+/* The number that the counter would give next; 0 if it does not exist. */
+static ftk_status
+counter_fetch(struct client_workspace *workspace, kiln_container container, int64_t *next_out)
+{
+    struct client_call *call = workspace->reading.call;
+    struct client_request request = {.command = CLIENT_TXN};
+    struct words words = {0};
+    uint32_t round = 0;
+    ftk_status rc;
+
+    *next_out = 0;
+    counter_name("KEYGET", container, &words);
+    FTK_TRY(client_words_end(&words, &request.arguments, &request.count));
+    FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+    do {
+        kiln_client_reply_free(request.reply);
+        request.reply = NULL;
+        request.partition = partition_map_of_key(call->map, request.arguments[2]);
+        rc = client_send(call, &request, 1);
+    } while (client_workspace_follow(workspace, round++, &rc));
+    FTK_TRY(rc);
+    FTK_TRY(request.reply->count == 1 ? FTK_OK : client_answer_malformed());
+    if (request.reply->elements->data != NULL)
+        *next_out = strtoll(request.reply->elements->data, NULL, 10);
+out:
+    kiln_client_reply_free(request.reply);
+    client_words_release(&words);
+    return rc;
+}
+
+kiln_status
+client_sql_counter_get(void *context, kiln_container container, int64_t *last_out)
+{
+    struct client_workspace *workspace = context;
+    struct counter_change change;
+    struct sequence *sequence;
+    int64_t next;
+    ftk_status rc;
+
+    FTK_TRY(change_get(workspace, container, &change));
+    *last_out = change.last;
+    if (change.replaces || partition_container_of(&workspace->schema, container) == NULL)
+        goto out;
+    FTK_TRY(counter_fetch(workspace, container, &next));
+    FTK_TRY(sequence_find(workspace, container, &sequence));
+    if (next == sequence->end && sequence->next < next) /* the rest of the block is unused */
+        next = sequence->next;
+    if (next > change.last)
+        *last_out = next - 1;
+out:
+    return rc;
+}
+
+static ftk_status
+counter_settle(struct client_workspace *workspace, const struct partition_container *container,
+               struct words *writes)
+{
+    struct counter_change change;
+    struct sequence *sequence;
+    ftk_status rc;
+
+    FTK_TRY(change_get(workspace, container->id, &change));
+    if (change.last == 0 && !change.replaces)
+        goto out;
+    FTK_TRY(sequence_find(workspace, container->id, &sequence));
+    if (change.replaces) {
+        counter_name("KEYPUT", container->id, writes);
+        client_words_number(writes, (uint64_t)change.last + 1);
+        *sequence = (struct sequence){container->id, .next = 1};
+    } else if (change.last > sequence->taken) {
+        /* Taking a number also ends the blocks of other workspaces that contain the key. */
+        FTK_TRY(block_reserve(workspace, (struct numbering){container, .stride = 1}, sequence,
+                              (struct reservation){.least = change.last, .size = 1}));
+        sequence->taken = change.last;
+        if (sequence->next <= change.last)
+            sequence->next = change.last + 1;
+    }
+out:
+    return rc;
+}
+
+ftk_status
+client_sql_counters_settle(struct client_workspace *workspace, struct words *writes)
+{
+    const struct partition_schema *schema = &workspace->schema;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; workspace->txn.has_counters && i < schema->container_count; i++)
+        FTK_TRY(counter_settle(workspace, &schema->containers[i], writes));
 out:
     return rc;
 }

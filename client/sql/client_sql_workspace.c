@@ -254,6 +254,8 @@ session_open(struct client_workspace *workspace)
                                             .change = client_sql_change,
                                             .rewrite = client_sql_require_empty,
                                             .key_next = client_sql_key_next,
+                                            .counter_get = client_sql_counter_get,
+                                            .counter_set = client_sql_counter_set,
                                             .place = client_sql_place,
                                             .survey = survey_take};
     sql_remote_use(workspace->sql, &workspace->remote);

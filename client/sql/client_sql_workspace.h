@@ -43,6 +43,7 @@ struct workspace_row {
 /* The first letter of a key in workspace.marks.  The container follows. */
 enum {
     MARK_CHANGED = 'c', /* then an id: a statement has written this record */
+    MARK_COUNTER = 'k', /* then id 0: what the commit does to the counter of AUTOINCREMENT */
     MARK_FILTER = 'f',  /* then a filter: all its records have been fetched */
     MARK_JOURNAL = 'j', /* with container 0, then a number: a change, in the order of the writes */
     MARK_ROWS = 'r',    /* then a lookup that has been prefetched (client_sql_prefetch.c) */
@@ -81,6 +82,7 @@ struct workspace_kept {
     uint32_t generation;
     uint32_t collisions; /* consecutive commits that may have failed because of a new key */
     uint64_t eager_ms;   /* until then, even its first query takes a snapshot */
+    uint64_t statement;  /* it counts the runs of statements, from 1 */
     struct ftk_buffer sequences;
     struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
     struct workspace_reservations reservations;
@@ -126,10 +128,11 @@ struct workspace_txn {
     bool has_omitted; /* ... and one has been */
     bool has_undone;  /* the commit may not meet a duplicate, so no read is implied */
     bool has_new_keys;
-    bool defines;     /* the running statement may change the schema */
-    bool drops;       /* it is a DROP */
-    bool has_defined; /* one has changed the schema */
-    bool queries;     /* the running statement only reads */
+    bool has_counters, replaces_counter; /* it may have a MARK_COUNTER; from sqlite_sequence */
+    bool defines;                        /* the running statement may change the schema */
+    bool drops;                          /* it is a DROP */
+    bool has_defined;                    /* one has changed the schema */
+    bool queries;                        /* the running statement only reads */
     bool has_prefetched;
     bool has_old_schema;  /* a partition has a newer one than the map */
     bool reserves_next;   /* the next fetch finds the rows that the statement changes */
@@ -280,6 +283,12 @@ void client_sql_keys_begin(struct client_workspace *workspace);
 kiln_status client_sql_key_next(void *context, kiln_container container, kiln_field field,
                                 int64_t *key_out);
 kiln_status client_sql_place(void *context, struct sql_placing *placing, kiln_field key);
+kiln_status client_sql_counter_get(void *context, kiln_container container, int64_t *last_out);
+kiln_status client_sql_counter_set(void *context, kiln_container container, int64_t last,
+                                   bool replaces);
+/* Before a commit: move the counters of AUTOINCREMENT past its keys.  `writes` gets the operations
+ * for its changes of sqlite_sequence. */
+ftk_status client_sql_counters_settle(struct client_workspace *workspace, struct words *writes);
 /* A sql_key_chooser for a workspace with a base.  It repeats the keys of an earlier run. */
 int64_t client_sql_key_choose(void *context, kiln_container container, int64_t proposed);
 /* A new key was in use.  The next ones will be above all that the partitions have. */

@@ -163,6 +163,7 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
     bool is_pragma = sql_token_is(first, "PRAGMA");
 
     batch_sql_result_clear(result);
+    workspace->kept.statement++;
     txn->wanted_count = 0;
     rc = batch_sql_prepare(workspace->connection, text, &cached);
     FTK_TRY(cached != NULL ? checked(workspace, result, rc) : rc);

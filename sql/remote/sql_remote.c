@@ -288,9 +288,6 @@ sql_remote_table_check(const struct sql_table *table)
 
     if (sql->remote == NULL)
         return KILN_OK;
-    if (table->autoincrement)
-        return sql_remote_refuse(sql, "AUTOINCREMENT",
-                                 "omit it: keys are then unique, but need not ascend");
     for (uint32_t i = 0; i < table->column_count; i++)
         if (table->columns[i].expression != NULL)
             return sql_remote_refuse(sql, "a generated column", "use a view or a trigger");

@@ -4,8 +4,26 @@
  *
  * The counter of one table may be ahead of its stored value.  It is saved before each savepoint and
  * commit, so a rollback only has to forget it.
+ *
+ * On partitions, the client keeps the counters (client/sql/client_sql_keys.c).  A partition has
+ * none, because it gives no record id twice.
  */
 #include "sql/schema/sql_rows.h"
+
+static bool
+is_remote(const kiln_sql *sql)
+{
+    return sql->remote != NULL && sql->remote->base == NULL;
+}
+
+static kiln_status
+remote_set(const struct sql_table *table, int64_t last, bool replaces)
+{
+    const struct sql_remote *remote = table->sql->remote;
+
+    return sql_kiln(table->sql,
+                    remote->counter_set(remote->context, table->container, last, replaces));
+}
 
 /* Earlier releases kept the counter as the highest record id. */
 static kiln_status
@@ -67,8 +85,13 @@ sql_sequence_set(struct sql_table *table, int64_t key)
 {
     kiln_sql *sql = table->sql;
     int64_t sequence;
-    kiln_status rc = sql_sequence_get(table, &sequence);
+    kiln_status rc;
 
+    if (is_remote(sql))
+        return remote_set(table, key, false);
+    if (sql->partition != NULL)
+        return KILN_OK;
+    rc = sql_sequence_get(table, &sequence);
     if (rc != KILN_OK || key == sequence)
         return rc;
     if (sql->unsaved != table) {
@@ -111,12 +134,36 @@ sequences_fill(struct sql_scan *scan)
         if (declaration == NULL || !sql_has_keyword(declaration, "AUTOINCREMENT"))
             continue;
         SQL_TRY(sql_table_load(table));
-        SQL_TRY(stored_get(table, &row[1].integer, &found));
+        if (is_remote(sql)) {
+            SQL_KILN(sql, sql->remote->counter_get(sql->remote->context, table->container,
+                                                   &row[1].integer));
+            found = row[1].integer > 0;
+        } else {
+            SQL_TRY(stored_get(table, &row[1].integer, &found));
+        }
         if (found)
             rc = sql_rows_add(sql, scan->rows, row, 2);
     }
 out:
     sqlite3_free(declaration);
+    return rc;
+}
+
+/* NULL deletes the counter.  Partitions keep none for a name that is no such table. */
+static kiln_status
+counter_put(kiln_sql *sql, const char *name, const int64_t *last)
+{
+    struct sql_table *table = sql_table_find(sql, name);
+    kiln_status rc = KILN_OK;
+
+    if (!is_remote(sql))
+        return sql_number_put(sql, "sequence", name, last);
+    if (table == NULL)
+        return KILN_OK;
+    SQL_TRY(sql_table_load(table));
+    if (table->autoincrement)
+        rc = remote_set(table, last != NULL ? *last : 0, true);
+out:
     return rc;
 }
 
@@ -131,12 +178,12 @@ sequence_change(kiln_sql *sql, const kiln_datum *old, sqlite3_value **values)
     sql->epoch++;
     if (old != NULL) {
         sqlite3_snprintf(sizeof(name), name, "%.*s", (int)old->size, (const char *)old->data);
-        SQL_TRY(sql_number_put(sql, "sequence", name, NULL));
+        SQL_TRY(counter_put(sql, name, NULL));
     }
     if (values != NULL) {
         int64_t sequence = sqlite3_value_int64(values[1]);
         sqlite3_snprintf(sizeof(name), name, "%s", sqlite3_value_text(values[0]));
-        rc = sql_number_put(sql, "sequence", name, &sequence);
+        rc = counter_put(sql, name, &sequence);
     }
 out:
     return rc;

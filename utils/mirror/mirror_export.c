@@ -89,8 +89,7 @@ pair_keep(void *context, kiln_slice key, kiln_slice value)
                     value.size, 0);
 }
 
-/* A collection that no part has was dropped just before the snapshot.  The counters of
- * generated keys are omitted, because they belong to the numbers of this database's containers. */
+/* A collection that no part has was dropped just before the snapshot. */
 static ftk_status
 collection_fetch(struct fetch *fetch, const char *name)
 {
@@ -98,8 +97,6 @@ collection_fetch(struct fetch *fetch, const char *name)
     bool exists = false;
     ftk_status rc = FTK_OK;
 
-    if (strcmp(name, "kiln.sequences") == 0)
-        return kiln_coll_drop(fetch->session.txn, fetch->session.coll);
     for (uint32_t n = 0; n < fetch->count; n++) {
         if (!part_has(fetch, n, "collections", name))
             continue;
@@ -190,6 +187,7 @@ contents_fetch(struct fetch *fetch)
         FTK_TRY(kiln_container_name(txn, session->container, name, sizeof(name)));
         FTK_TRY(container_fetch(fetch, name));
     }
+    FTK_TRY(mirror__counters_store(fetch->mirror, txn));
     FTK_TRY(mirror__key_names_store(fetch->mirror, txn));
     rc = client_mirror_fill(copy, txn, CLIENT_MIRROR_INDEXES | CLIENT_MIRROR_SETTINGS);
 out:

@@ -300,7 +300,8 @@ mirror__all_send(struct mirror *mirror, kiln_txn *txn)
                         kiln_coll_open(txn, SQL_OBJECTS, 0, &(kiln_coll){0}) == KILN_OK;
     FTK_TRY(rc);
     FTK_TRY(items_send(&copy));
-    rc = load_sender_flush(&mirror->to);
+    FTK_TRY(load_sender_flush(&mirror->to));
+    rc = mirror__counters_send(mirror, txn);
 out:
     utils_numbers_release(&copy.numbers);
     kiln_record_free(copy.record);

@@ -149,6 +149,11 @@ ftk_status mirror__tables_plan(struct mirror *mirror, kiln_txn *txn,
 const struct mirror_table *mirror__table(const struct mirror *mirror, kiln_container container);
 /* Add the operations for the imported SQL definitions to mirror->to.batch, and count them. */
 ftk_status mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *count_out);
+/* After an import: give the database the counters of its tables with AUTOINCREMENT. */
+ftk_status mirror__counters_send(struct mirror *mirror, kiln_txn *txn);
+/* For an export: replace the fetched SQL_COUNTERS, whose keys are the numbers of this database's
+ * containers, by a directory's counters. */
+ftk_status mirror__counters_store(const struct mirror *mirror, kiln_txn *txn);
 
 /* ---- mirror_alter.c ---- */
 

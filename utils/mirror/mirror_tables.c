@@ -6,6 +6,10 @@
  * *texts* of its schema.  An import sends them in the schema change that creates the containers.
  * Its rows are then loaded as records, so no trigger runs.
  */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "kiln_expiry.h"
 #include "load/base/kiln_value.h"
 #include "sql/sql_partitions.h"
@@ -68,8 +72,7 @@ is_of_kind(struct ftk_span key, const char *kind)
     return key.size >= strlen(kind) && memcmp(key.bytes, kind, strlen(kind)) == 0;
 }
 
-/* Visit the objects that only the mirror has.  A counter is omitted, because a table with
- * AUTOINCREMENT is not imported as such. */
+/* Visit the objects that only the mirror has.  The counters are no part of a schema. */
 static ftk_status
 objects_visit(struct planning *planning,
               ftk_status (*visit)(struct planning *planning, struct ftk_span key,
@@ -346,5 +349,114 @@ mirror__tables_add(struct mirror *mirror, kiln_txn *txn, size_t *count_out)
     rc = objects_visit(&planning, object_add);
 out:
     *count_out = planning.operations;
+    return rc;
+}
+
+/* ---- the counters of AUTOINCREMENT ---- */
+
+/* A directory stores a table's last key under this name, and partitions store its next key. */
+static ftk_status
+counter_key_make(const char *table, struct ftk_buffer *key)
+{
+    ftk_buffer_clear(key);
+    ftk_buffer_printf(key, "sequence/%s", table);
+    for (size_t i = 0; i < key->size; i++)
+        if (key->bytes[i] >= 'A' && key->bytes[i] <= 'Z')
+            key->bytes[i] += 'a' - 'A';
+    return ftk_buffer_status(key);
+}
+
+/* The number is 0 if the key is absent. */
+static ftk_status
+counter_get(kiln_txn *txn, const char *collection, struct ftk_span key, int64_t *number_out)
+{
+    char text[LOAD_NUMBER_BYTES] = "";
+    kiln_slice value;
+    kiln_coll coll;
+    ftk_status rc = kiln_coll_open(txn, collection, 0, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_get(txn, coll, key.bytes, key.size, &value);
+    if (rc == FTK_OK && value.size < sizeof(text))
+        memcpy(text, value.data, value.size);
+    *number_out = strtoll(text, NULL, 10);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+mirror__counters_send(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct mirror_table *tables = (const void *)mirror->tables.bytes;
+    char name[KILN_NAME_MAX + 1], number[LOAD_NUMBER_BYTES], next[LOAD_NUMBER_BYTES];
+    struct ftk_buffer key = {0};
+    int64_t last;
+    ftk_status rc;
+
+    if (mirror->tables.size == 0)
+        return FTK_OK;
+    FTK_TRY(load_sender_schema_fetch(&mirror->to));
+    for (size_t i = 0; i < mirror->tables.size / sizeof(*tables); i++) {
+        FTK_TRY(kiln_container_name(txn, tables[i].container, name, sizeof(name)));
+        FTK_TRY(counter_key_make(name, &key));
+        FTK_TRY(counter_get(txn, SQL_OBJECTS, ftk_buffer_span(&key), &last));
+        const struct partition_container *container =
+            partition_container_find(&mirror->to.schema, load_text(name));
+
+        if (last <= 0 || container == NULL)
+            continue;
+        snprintf(number, sizeof(number), "%" PRIu32, container->id);
+        snprintf(next, sizeof(next), "%" PRIu64,
+                 sql_key_is_id(last) ? (uint64_t)last + 1 : SQL_KEYS_END);
+        FTK_TRY(load_sender_key(&mirror->to, SQL_COUNTERS, (kiln_slice){number, strlen(number)},
+                                (kiln_slice){next, strlen(next)}));
+    }
+    rc = load_sender_flush(&mirror->to);
+out:
+    ftk_buffer_release(&key);
+    return rc;
+}
+
+static ftk_status
+counter_store(kiln_txn *txn, const struct partition_container *container,
+              struct ftk_buffer *scratch)
+{
+    char number[LOAD_NUMBER_BYTES];
+    struct ftk_span declaration;
+    kiln_coll objects;
+    int64_t next;
+    ftk_status rc = declaration_get(txn, container->name, &declaration);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    ftk_buffer_clear(scratch);
+    ftk_buffer_add(scratch, declaration.bytes, declaration.size);
+    ftk_buffer_u8(scratch, 0);
+    FTK_TRY(ftk_buffer_status(scratch));
+    snprintf(number, sizeof(number), "%" PRIu32, container->id);
+    FTK_TRY(counter_get(txn, SQL_COUNTERS, load_text(number), &next));
+    if (next <= 1 || !sql_has_keyword((const char *)scratch->bytes, "AUTOINCREMENT"))
+        goto out;
+    snprintf(number, sizeof(number), "%" PRId64, next - 1);
+    FTK_TRY(counter_key_make(container->name, scratch));
+    FTK_TRY(kiln_coll_open(txn, SQL_OBJECTS, KILN_COLL_CREATE, &objects));
+    rc = kiln_put(txn, objects, scratch->bytes, scratch->size, number, strlen(number), 0);
+out:
+    return rc;
+}
+
+ftk_status
+mirror__counters_store(const struct mirror *mirror, kiln_txn *txn)
+{
+    struct ftk_buffer scratch = {0};
+    kiln_coll counters;
+    ftk_status rc = kiln_coll_open(txn, SQL_COUNTERS, 0, &counters);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    for (uint32_t i = 0; i < mirror->to.schema.container_count; i++)
+        FTK_TRY(counter_store(txn, &mirror->to.schema.containers[i], &scratch));
+    rc = kiln_coll_drop(txn, counters);
+out:
+    ftk_buffer_release(&scratch);
     return rc;
 }

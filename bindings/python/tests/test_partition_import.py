@@ -16,6 +16,9 @@ CREATE TABLE pairs(a TEXT, b INTEGER, day DATE, at DATETIME, ok BOOLEAN, doc JSO
                    PRIMARY KEY (a, b)) WITHOUT ROWID;
 CREATE TRIGGER greeted AFTER INSERT ON users BEGIN INSERT INTO log VALUES ('new', new.id); END;
 PRAGMA user_version = 12;
+CREATE TABLE Counted(id INTEGER PRIMARY KEY AUTOINCREMENT);
+INSERT INTO counted VALUES (3), (40);
+DELETE FROM counted WHERE id = 40;
 INSERT INTO users VALUES (7, 'a', 1, 1.0), (-3, 'b', 2, x'00ff'), (0, 'c', 3, '1'),
                          (100, 'd', 4, 1), (1, NULL, 5, NULL);
 INSERT INTO stock VALUES ('s1', 1, 1.5), ('s2', 2, 2), ('s3', 3, NULL), ('s4', 4, 0.1);
@@ -24,6 +27,7 @@ INSERT INTO pairs VALUES ('x', 1, '2024-03-01', '2024-03-01 10:00:00', 1, '{"k":
                          ('y', 2, NULL, '2024-03-01T10:00:00+02:00', 0, NULL);
 """
 QUERIES = ["SELECT type, name, tbl_name, sql FROM sqlite_master", "PRAGMA user_version",
+           "SELECT * FROM sqlite_sequence",
            "SELECT * FROM buyers", "SELECT * FROM pairs", "SELECT * FROM pairs WHERE a = 'y'",
            "SELECT * FROM users WHERE id = -3", "SELECT * FROM orders WHERE who = 7",
            *(f"SELECT rowid, * FROM {table}" for table in TABLES)]
@@ -34,6 +38,7 @@ CHANGES = ["INSERT INTO users(email) VALUES ('e') RETURNING id > 100, age",
            "INSERT INTO orders(who) VALUES (55)", "INSERT INTO stock VALUES ('s2', 0, 0)",
            "INSERT INTO stock VALUES ('s5', 0, 0)", "UPDATE stock SET n = 9 WHERE sku = 's3'",
            "SELECT * FROM log WHERE what = 's3'", "DELETE FROM users WHERE id = 7",
+           "INSERT INTO counted DEFAULT VALUES RETURNING id",
            "SELECT who, sku FROM orders", "SELECT * FROM stock"]
 
 
@@ -103,7 +108,6 @@ class PartitionImport(OneNode):
     def test_what_cannot_be_kept_is_refused_before_any_change(self):
         target = self.partitions("target", 2)
         for n, (text, cause) in enumerate((
-                ("t(id INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT"),
                 ("t(a, b AS (a + 1))", "generated column"),
                 ("t(a); CREATE INDEX i ON t(a + 1)", "expression"),
                 ("t(id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1 << 62)", "2^62"),
@@ -114,7 +118,7 @@ class PartitionImport(OneNode):
             self.assertIn("nothing was imported", message)
             self.assertEqual(self.kiln("sql", target, "SELECT * FROM sqlite_master", "--csv")
                              .stdout.count(b"fine"), 0)
-        self.copy("d4", target, "--new-ids")
+        self.copy("d3", target, "--new-ids")
 
     def test_expiry_with_a_text_key_asks_for_new_ids(self):
         target = self.partitions("target", 2)

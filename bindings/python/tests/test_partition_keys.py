@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An UPDATE of a primary key moves a row to another partition.  SQLite gives the expected rows."""
+"""Primary keys on partitions: generated ones, and an UPDATE that moves a row."""
 import contextlib
 import sqlite3
 
@@ -91,3 +91,52 @@ class PartitionKeys(OneNode):
         first.commit()
         self.assertEqual(second.execute("SELECT * FROM t ORDER BY n").fetchall(),
                          [("y", 1), ("b", 2), ("z", 3), ("w", 5)])
+
+    def test_a_later_key_is_higher(self):
+        sessions = [self.connect() for _ in range(3)]
+        for definition in ("id INTEGER PRIMARY KEY, n", "id INTEGER PRIMARY KEY AUTOINCREMENT, n",
+                           "n", "n INTEGER CONSTRAINT partition_key",
+                           "id INTEGER PRIMARY KEY, n INTEGER CONSTRAINT partition_key"):
+            sessions[0].executescript(f"DROP TABLE IF EXISTS t; CREATE TABLE t({definition})")
+            count = 0
+            for turn in range(12):
+                db, size = sessions[turn * turn % 5 % 3], (1, 4, 1, 9, 1)[turn % 5]
+                values = ",".join(f"({n})" for n in range(count, count + size))
+                insert = f"INSERT INTO t(n) VALUES {values}"
+                db.executescript(f"BEGIN; {insert}; COMMIT" if turn % 2 else insert)
+                count += size
+            self.assertEqual([n for n, in db.execute("SELECT n FROM t ORDER BY rowid")],
+                             list(range(count)), definition)
+
+    def test_an_open_transaction_sees_later_commits(self):
+        ours, theirs = self.connect("CREATE TABLE t(id INTEGER PRIMARY KEY, n)"), self.connect()
+        ours.execute("BEGIN")
+        ours.execute("INSERT INTO t(n) VALUES (1), (2), (3), (4)")
+        key = theirs.execute("INSERT INTO t(n) VALUES (5)").lastrowid
+        self.assertGreater(ours.execute("INSERT INTO t(n) VALUES (6)").lastrowid, key)
+        ours.execute("COMMIT")
+
+    def test_one_connection_leaves_no_gaps(self):
+        db = self.connect("CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, n)")
+        for size in 4, 1, 20, 2:
+            db.execute("INSERT INTO t(n) VALUES " + ",".join(["(0)"] * size))
+        self.assertEqual(db.execute("SELECT max(id), seq FROM t, sqlite_sequence").fetchall(),
+                         [(27, 27)])
+        for last, key in (0, 28), (90, 91):
+            db.execute("UPDATE sqlite_sequence SET seq = ?", [last])
+            self.assertEqual(db.execute("INSERT INTO t(n) VALUES (0)").lastrowid, key)
+        db.executescript("DELETE FROM t; DELETE FROM sqlite_sequence")
+        self.assertEqual(db.execute("INSERT INTO t(n) VALUES (0)").lastrowid, 1)
+
+    def test_autoincrement_passes_every_key_that_was_used(self):
+        ours = self.connect("CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, n);"
+                            "INSERT INTO t(n) VALUES (1), (2), (3), (4)")
+        theirs = self.connect()
+        for given in 6, 500:  # the first lies in the block that `ours` has begun
+            theirs.execute("INSERT INTO t VALUES (?, 0)", [given])
+            theirs.execute("DELETE FROM t")
+            self.assertGreater(ours.execute("INSERT INTO t(n) VALUES (0)").lastrowid, given)
+        ours.executescript("BEGIN; SAVEPOINT s; DELETE FROM sqlite_sequence; ROLLBACK TO s; "
+                           "DELETE FROM t; COMMIT; ALTER TABLE t RENAME TO u")
+        self.assertGreater(self.connect().execute("INSERT INTO u(n) VALUES (0)").lastrowid, 501)
+        self.assertGreater(self.client.add("u", {"n": 1}), 0)

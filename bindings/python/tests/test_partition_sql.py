@@ -634,7 +634,6 @@ class PartitionSql(OneNode):
         before = self.rows("SELECT * FROM sqlite_master")
         many = "WITH c(n) AS (SELECT 10 UNION ALL SELECT n + 1 FROM c LIMIT {}) "
         for text, message in [
-            ("CREATE TABLE x(id INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT is not"),
             ("CREATE TABLE x(a, b AS (a + 1))", "generated column is not"),
             ("CREATE TABLE x(a REAL CONSTRAINT partition_key NOT NULL)", "belongs to one column"),
             ("CREATE TABLE x(a INT, CONSTRAINT partition_key UNIQUE (a))", "belongs to one column"),

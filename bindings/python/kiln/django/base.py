@@ -12,30 +12,25 @@ import urllib.parse
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Self
 
-from django.db import NotSupportedError
+from django.db import OperationalError
 from django.db.backends.base.client import BaseDatabaseClient
-from django.db.backends.sqlite3 import base, operations, schema
+from django.db.backends.sqlite3 import base, operations
 from django.db.models.sql import compiler
 from django.db.transaction import TransactionManagementError
 from django.utils.functional import cached_property
 
 from .. import dbapi
 from .._dbapi_local import LocalSession
+from .._dbapi_remote import RemoteSession
 from .._orm_transactions import FOR_UPDATE, begin_text
 from .creation import DatabaseCreation, is_address, kept_open
 from .features import DatabaseFeatures
+from .schema import DatabaseSchemaEditor
 
 _PLACEHOLDER = re.compile(r"(?<!%)%s")
 # Before version 5, Django's introspection writes this text in double quotes, which kiln refuses.
 _NAME_AS_TEXT = re.compile(
     r"""(SELECT sql FROM sqlite_master WHERE type='(?:table' and|index' AND) name=)"(.*)\"""", re.S)
-# The name of a setting, as sqlite_master shows it.  That of an expiry is split after its column.
-_SETTING = re.compile(r'\tCONSTRAINT (compressed|change_feed(?:_old)?|"EXPIRE `.*`)'
-                      r'( AFTER \d+ SECONDS")? CHECK \(1\)')
-
-
-def _expiry_by(field: Any) -> str:
-    return '"EXPIRE `{}`'.format(re.sub('[`"]', r"\g<0>\g<0>", field.column or ""))
 
 
 class _Connection(dbapi.Connection):
@@ -97,35 +92,6 @@ class DatabaseOperations(operations.DatabaseOperations):
             return super()._quote_params_for_last_executed_query(params)
         with contextlib.closing(sqlite3.connect(":memory:")) as local:
             return tuple(local.execute("SELECT quote(?)", [each]).fetchone()[0] for each in params)
-
-
-class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
-    def __enter__(self) -> Any:
-        """A concurrent migration could have a conflict, or exceed the limit on memory."""
-        self.connection._migrates = True
-        try:
-            return super().__enter__()
-        finally:
-            self.connection._migrates = False
-
-    def _remake_table(self, model: Any, *arguments: Any, **keywords: Any) -> None:
-        """Django rebuilds a table from its model, which lacks compression, feed and expiry."""
-        table = model._meta.db_table
-        with self.connection.cursor() as cursor:
-            rows = cursor.execute("SELECT sql FROM sqlite_master WHERE type = 'table' AND "
-                                  "name = %s COLLATE NOCASE", [table]).fetchall()
-        names = _SETTING.findall(rows[0][0]) if rows else []
-        # The second is the argument's name before Django 4.2.
-        changes = keywords.get("alter_fields") or filter(None, [keywords.get("alter_field")])
-        renames = {_expiry_by(old): _expiry_by(new) for old, new in changes}
-        if (deleted := keywords.get("delete_field")) is not None and any(
-                start == _expiry_by(deleted) for start, _ in names):
-            raise NotSupportedError(f"cannot remove {table}.{deleted.column}, because rows expire "
-                                    f"by it; first run ALTER TABLE {table} EXPIRE OFF")
-        super()._remake_table(model, *arguments, **keywords)
-        for start, rest in names:
-            self.execute(f"ALTER TABLE {self.quote_name(table)} ADD CONSTRAINT "
-                         f"{renames.get(start, start)}{rest}", None)
 
 
 class DatabaseClient(BaseDatabaseClient):
@@ -197,6 +163,41 @@ class DatabaseWrapper(base.DatabaseWrapper):
                 contextlib.closing(sqlite3.connect(**self.get_connection_params())))
             version = connection.execute("SELECT sqlite_version()").fetchall()[0][0]
         return tuple(map(int, version.split(".")))
+
+    @property
+    def is_partitioned(self) -> bool:
+        if not is_address(self.settings_dict["NAME"]):
+            return False
+        self.ensure_connection()
+        session = self.connection._current()
+        with self.wrap_database_errors:
+            return isinstance(session, RemoteSession) and session.is_partitioned()
+
+    def check_constraints(self, table_names: Iterable[str] | None = None) -> None:
+        """On partitions, PRAGMA foreign_key_check keeps all rows in memory, up to a limit.  So it
+        gets only the tables in which a query has found an orphan."""
+        if self.is_partitioned and self.get_autocommit():
+            tables = self.introspection.table_names() if table_names is None else table_names
+            table_names = [table for table in tables if self._may_have_orphans(table)]
+        super().check_constraints(table_names)
+
+    def _may_have_orphans(self, table: str) -> bool:
+        quote = self.ops.quote_name
+        with self.cursor() as cursor:
+            keys = cursor.execute(f"PRAGMA foreign_key_list({quote(table)})").fetchall()
+            for _, position, parent, column, target, *_ in keys:
+                if position > 0 or target is None:  # Django creates no such key
+                    return True
+                try:
+                    orphans = cursor.execute(
+                        f"SELECT 1 FROM {quote(table)} AS child WHERE {quote(column)} IS NOT NULL "
+                        f"AND NOT EXISTS (SELECT 1 FROM {quote(parent)} AS parent "
+                        f"WHERE parent.{quote(target)} = child.{quote(column)}) LIMIT 1").fetchall()
+                except OperationalError:  # the parent may be missing in the middle of a migration
+                    return True
+                if orphans:
+                    return True
+        return False
 
     def get_database_version(self) -> Any:
         return self.sqlite_version_info

@@ -55,6 +55,11 @@ class DatabaseFeatures(_VersionedFeatures):
     max_query_params = 999  # a node cannot be asked for its limit
 
     @property
+    def can_rollback_ddl(self) -> bool:
+        """On partitions, a transaction cannot change both the schema and rows."""
+        return not self.connection.is_partitioned
+
+    @property
     def test_db_allows_multiple_connections(self) -> bool:
         """Django never closes its connection to a database in memory, which such tests do."""
         return not self.connection.is_in_memory_db()

@@ -4,6 +4,7 @@ import contextlib
 import http.cookiejar
 import os
 import socket
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -87,7 +88,9 @@ FILES = {
     """}
 SETTINGS = """
 import kiln
-INSTALLED_APPS += ["shop"]
+INSTALLED_APPS += ["shop", "django.contrib.sites", "django.contrib.flatpages",
+                   "django.contrib.redirects"]
+SITE_ID = 1
 DATABASES = {"default": {"ENGINE": "kiln.django", "NAME": %r,
                          "OPTIONS": {"timeout": 120, "secret": %r}}}
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
@@ -96,6 +99,7 @@ PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
 class Cases:
     secret = None
+    visitors = 8
 
     def setUp(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
@@ -160,7 +164,7 @@ class Cases:
             self.assertIn("changed successfully",
                           self.post("/admin/shop/book/1/change/", **{**book, "title": "Emma"}))
             self.assertIn("1 user", self.get("/admin/auth/user/?q=AD"))
-            with ThreadPoolExecutor(8) as pool:
+            with ThreadPoolExecutor(self.visitors) as pool:
                 self.assertEqual(sorted(map(int, pool.map(self.get, ["/visit/"] * 40))),
                                  list(range(1, 41)))
 
@@ -198,3 +202,42 @@ class Address(Cases, unittest.TestCase):
         address, peer = free_addresses(2)
         self.addCleanup(self.enterContext(start_kilnd("node", address, peer, "--new")).kill)
         return f"kiln://{address}/site"
+
+
+class Partitions(Address):
+    visitors = 1  # a transaction that reads without FOR UPDATE may have to be repeated
+
+    def make_target(self):
+        url = super().make_target()
+        with kiln.connect(url, timeout=TIMEOUT) as client:
+            client.create(partitions=2, copies=1)
+        return url
+
+    def test_an_imported_database_continues(self):
+        with open("web/settings.py", "a") as settings:
+            settings.write('import os\nif not os.path.exists("moved"):\n    DATABASES["default"] = '
+                           '{"ENGINE": "django.db.backends.sqlite3", "NAME": "old.sqlite3"}\n')
+        self.manage("makemigrations shop", "migrate")
+        with contextlib.closing(sqlite3.connect("old.sqlite3")) as old, old:
+            old.executemany("INSERT INTO shop_shelf(name, visits) VALUES (?, ?)",
+                            [(n, n // 2) for n in range(2100)])
+            old.execute("DELETE FROM shop_shelf WHERE id > 2050")
+        subprocess.run([os.environ["KILN_BUILD"] + "/bin/kiln", "import", self.target,
+                        "old.sqlite3"], check=True, capture_output=True)
+        Path("moved").touch()
+        insert = "INSERT INTO shop_shelf(name, visits) VALUES (?, 0) RETURNING id"
+        self.assertEqual(self.sql(insert.replace("?", "'a'")), [(2101,)])
+
+        # A rebuild that fails leaves the table as it was.
+        schema = self.sql("SELECT name, sql FROM sqlite_master ORDER BY name")
+        Path("shop/models.py").write_text(textwrap.dedent(MODELS.replace("=0", "=0, unique=True")))
+        with self.assertRaisesRegex(AssertionError, "IntegrityError"):
+            self.manage("makemigrations shop", "migrate")
+        self.assertEqual(self.sql("SELECT name, sql FROM sqlite_master ORDER BY name"), schema)
+        self.sql("UPDATE shop_shelf SET visits = id")
+        self.manage("migrate")
+        self.assertEqual(self.sql("SELECT count(*), max(id) FROM shop_shelf"), [(2051, 2101)])
+
+        self.sql("PRAGMA foreign_keys = OFF; INSERT INTO shop_book VALUES (1, '', 0, 0, '1', 2060)")
+        with self.assertRaisesRegex(AssertionError, "invalid foreign key"):
+            self.manage("migrate shop 0001")
