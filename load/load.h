@@ -18,8 +18,7 @@ struct load_request {
     uint64_t options_hash;             /* of those that decide which records a file gives */
     char *const *paths;                /* none: options.frame, or else `input` */
     int path_count;
-    int input;       /* a descriptor.  In a served load it has the file that `paths` names */
-    bool forces_csv; /* whatever the names of the files say */
+    int input; /* a descriptor.  In a served load it has the file that `paths` names */
 
     uint64_t batch; /* 0: the loader chooses */
     bool creates, replaces, renumbers, compresses, restarts, allows_changes, is_dry_run;

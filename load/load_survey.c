@@ -190,14 +190,6 @@ load__file_check(const struct load *load)
     return FTK_OK;
 }
 
-static bool
-has_extension(const char *path, const char *extension)
-{
-    const char *name = strrchr(path, '/');
-
-    return strcasestr(name != NULL ? name : path, extension) != NULL;
-}
-
 ftk_status
 load__reader_open(struct load *load)
 {
@@ -213,13 +205,6 @@ load__reader_open(struct load *load)
     options.name = options.folders = path;
     options.parts = &load->parts;
     options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
-    /* Among mixed files, an option of CSV or of JSON does not force its format on the others. */
-    if (options.several && !load->request.forces_csv) {
-        if (has_extension(path, ".json") || has_extension(path, ".ndjson"))
-            options.csv = false;
-        else if (has_extension(path, ".csv") || has_extension(path, ".tsv"))
-            options.csv |= options.member != NULL || options.orient != LOAD_INPUT_ORIENT_DETECT;
-    }
     load->fd = is_named(path) ? open(path, O_RDONLY | O_CLOEXEC) : load->request.input;
     if (load->fd < 0 && !options.several) {
         ftk_buffer_printf(&load->failure, "%s: %s", is_named(path) ? path : "standard input",
@@ -370,8 +355,7 @@ load__survey(struct load *load)
     if (load->options.several) {
         FTK_TRY(fields_check(load, load->columns));
         FTK_TRY(input_columns_check(load->columns, load->options.types));
-        if (load->options.date_format == NULL)
-            rc = input_columns_dates_check(load->columns);
+        rc = input_columns_doubts_check(load->columns);
     }
 out:
     return rc;

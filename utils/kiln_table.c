@@ -27,8 +27,8 @@ const struct utils_command utils_commands[] = {
     {"list", "DIR [--json | --human]", "List the collections, containers, indexes and fields.", 1,
      1, LOCAL "json human", utils_list, READS},
     {"stat", "DIR [COLLECTION|CONTAINER] [--human | --all | --json]",
-     "Print statistics for a database, a collection or a container.", 1, 2,
-     LOCAL "json human all", utils_stat, READS},
+     "Print statistics for a database, a collection or a container.", 1, 2, LOCAL "json human all",
+     utils_stat, READS},
     {"top", "DIR [--interval TIME] [--samples N] [--json]",
      "Monitor the process that has a database open for writing.", 1, 1,
      "interval samples json stale timeout wait", utils_top,
@@ -39,11 +39,11 @@ const struct utils_command utils_commands[] = {
 
     {.name = "Keys"},
     {"get", "DIR COLLECTION KEY [--raw | --json] [--hex]",
-     "Print the value of a key, followed by a newline.", 3, 3, LOCAL "raw hex json",
-     utils_get, READS},
+     "Print the value of a key, followed by a newline.", 3, 3, LOCAL "raw hex json", utils_get,
+     READS},
     {"put", "DIR COLLECTION KEY VALUE | --file FILE [--create] [--insert] [--hex]",
-     "Store a value, replacing any existing one.", 3, 4, LOCAL "create insert hex file",
-     utils_put, WRITES},
+     "Store a value, replacing any existing one.", 3, 4, LOCAL "create insert hex file", utils_put,
+     WRITES},
     {"delete", "DIR COLLECTION KEY | " RANGE " [--hex]",
      "Delete a key; or delete a range of keys, and print their number.", 2, 3,
      LOCAL "json from to prefix hex", utils_delete, WRITES},
@@ -85,7 +85,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
            "member max-record new-ids comment escape long-rows orient compress "
-           "restart allow-changes raw-text replace row-names no-foreign-keys",
+           "restart allow-changes raw-text replace row-names no-foreign-keys trim",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,

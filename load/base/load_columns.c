@@ -303,19 +303,24 @@ input_columns_check(struct input_columns *columns, const char *declarations)
 }
 
 ftk_status
-input_columns_dates_check(const struct input_columns *columns)
+input_columns_doubts_check(const struct input_columns *columns)
 {
     for (uint32_t i = 0; i < load_names_count(&columns->names); i++) {
         const struct input_column *column = &entry_follow(columns, i)->column;
         const char *name = load_names_at(&columns->names, i);
+        const kiln_type type = input_column_type(column);
 
-        if ((column->doubtful & INPUT_HOLDS(KILN_DATETIME)) == 0)
+        if (column->declared || (column->doubtful & INPUT_HOLDS(type)) == 0)
             continue;
-        if (input_column_type(column) == KILN_DATETIME)
+        if (type == KILN_DATETIME)
             return FTK_FAIL(FTK_INVALID,
                             "in some file, no date of '%.50s' shows whether the day or the month "
                             "comes first; use --date-format dmy or mdy, or --type '%.50s:text'",
                             name, name);
+        return FTK_FAIL(FTK_INVALID,
+                        "in some file, no number of '%.50s' shows whether its marks group digits; "
+                        "use --decimal point or --decimal comma, or --type '%.50s:text'",
+                        name, name);
     }
     return FTK_OK;
 }

@@ -92,7 +92,8 @@ void input_columns_write(const struct input_columns *columns, struct ftk_buffer 
 ftk_status input_columns_read(struct input_columns *columns, struct ftk_span written);
 /* Returns FTK_INVALID if the list of --type, which may be NULL, names a column that is missing. */
 ftk_status input_columns_check(struct input_columns *columns, const char *declarations);
-/* Returns FTK_INVALID if only another file shows the order of day and month in a file's dates. */
-ftk_status input_columns_dates_check(const struct input_columns *columns);
+/* Returns FTK_INVALID if only another file shows a file's decimal mark, or its order of day and
+ * month. */
+ftk_status input_columns_doubts_check(const struct input_columns *columns);
 
 #endif

@@ -114,9 +114,6 @@ member_open(struct packed *packed, struct ftk_span memo)
     packed->text =
         input_path_has_columns(options.folders) ? &input_folders_source : &input_text_source;
     options.several |= packed->several;
-    if (packed->several && (strcasestr(packed->member.name, ".json") != NULL ||
-                            strcasestr(packed->member.name, ".ndjson") != NULL))
-        options.csv = false; /* an option of CSV does not force its format on the others */
     return member_status(
         packed, packed->text->open(packed->members.options.fd, &options, memo, &packed->reader));
 }
@@ -180,8 +177,8 @@ archive_survey(struct packed *packed)
     }
     if (packed->several && !packed->options.several)
         FTK_TRY(input_columns_check(packed->own, packed->options.types));
-    if (packed->several && packed->options.date_format == NULL)
-        FTK_TRY(input_columns_dates_check(packed->own));
+    if (packed->several)
+        FTK_TRY(input_columns_doubts_check(packed->own));
     ftk_buffer_clear(&one);
     input_columns_write(packed->own, &one);
     FTK_TRY(ftk_buffer_status(one.failed ? &one : &memos));

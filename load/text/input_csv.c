@@ -329,17 +329,6 @@ blanks_trim(struct ftk_text text)
     return text;
 }
 
-/* Of a cell without quotes, whether or not it was trimmed. */
-static inline bool
-has_outer_spaces(const struct input_cell *cell)
-{
-    const char *end = cell->text.bytes + cell->text.size;
-
-    if (cell->quoted || cell->text.size == 0)
-        return false;
-    return *cell->start == ' ' || *end == ' ' || end[-1] == ' ';
-}
-
 /* A new field of a dump gets a type only if the next dump would have the same cells. */
 FTK_INLINE void
 cell_observe(struct input_chunk *chunk, struct input_field *field, const struct input_cell *cell,
@@ -349,12 +338,8 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
     uint32_t allowed = input->readings;
 
     field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
-    if (FTK_UNLIKELY(has_outer_spaces(cell)))
+    if (FTK_UNLIKELY(input__has_outer_spaces(cell)))
         field->evidence.saw |= INPUT_SAW_TRIMMED;
-    if (FTK_UNLIKELY(cell->quoted) && input->dialect.separator == '\t' &&
-        memchr(value.bytes, '\t', value.size) != NULL &&
-        memchr(value.bytes, input->dialect.line_end, value.size) != NULL)
-        field->evidence.saw |= INPUT_SAW_QUOTED_ROWS;
     if (FTK_UNLIKELY(input->dumped) && !field->declared && input->options.decimal == 0 &&
         input->options.date_format == NULL) {
         allowed = input__dump_readings(cell->text, field->evidence.readings, &chunk->scratch);
@@ -375,6 +360,18 @@ input__guard_remove(const struct load_input *input, struct ftk_text value)
     return value;
 }
 
+/* In TSV without quoting, two quotation marks may enclose whole rows by chance. */
+static bool
+may_be_rows(const struct load_input *input, struct ftk_text quoted)
+{
+    if (input->options.quote != 0 || input->header_quoted)
+        return false;
+    if (input->dumped || input__is_copy(&input->dialect))
+        return false;
+    return memchr(quoted.bytes, '\t', quoted.size) != NULL &&
+           memchr(quoted.bytes, input->dialect.line_end, quoted.size) != NULL;
+}
+
 FTK_INLINE ftk_status
 cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *cell)
 {
@@ -382,6 +379,14 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     struct input_field *field = input__field(&chunk->fields, index);
     struct ftk_text value = cell->text;
 
+    if (FTK_UNLIKELY(cell->quoted) && input->dialect.separator == '\t' &&
+        may_be_rows(input, value)) {
+        chunk->cause = INPUT_CAUSE_READING;
+        chunk->fault = cell->start;
+        return FTK_FAIL(FTK_INVALID,
+                        "the quoted cell has tabs and line ends; --quote '\"' loads it "
+                        "as one cell, and --quote none as rows");
+    }
     if (FTK_UNLIKELY(cell->escaped)) {
         value = input__cell_text(&input->dialect, cell, &chunk->unescaped);
         if (chunk->unescaped.failed)
@@ -505,6 +510,8 @@ row_find(struct input_chunk *chunk, struct input_split *split)
             FTK_UNLIKELY(split->filled == 0 || split->count == 1) && row_is_skipped(chunk, split);
         if (!skipped && FTK_UNLIKELY(input__may_be_name(&input->repeats, split->cells[0].text)))
             rc = input__header_match(chunk, split, &skipped);
+        if (rc != FTK_OK)
+            split->cause = INPUT_CAUSE_READING;
     }
     chunk->cause = split->cause;
     if (FTK_UNLIKELY(chunk->start == NULL) && dialect->script && chunk->last &&
@@ -533,6 +540,8 @@ input__csv_record(struct input_chunk *chunk)
         return rc;
     if (!count_fits(input, &split))
         return count_refuse(chunk, &split);
+    if (input__verifies(chunk) && (rc = input__row_verify(chunk, &split)) != FTK_OK)
+        return rc;
     if (FTK_UNLIKELY(*chunk->start == '#') && chunk->start[1] == ' ')
         input__event(chunk, INPUT_EVENT_COMMENT_LOADED, chunk->start);
     if (chunk->last && chunk->at + strspn(chunk->at, "\r\n") == chunk->end &&

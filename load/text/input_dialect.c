@@ -4,6 +4,7 @@
  *
  * Each candidate separator splits the first rows.  Its width is the most frequent number of cells
  * above one, and its score is the number of rows that have this width.  The highest score wins.
+ * That is only a proposal: the width of each later row and input_verify.c check it.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -111,15 +112,24 @@ trial_run(struct input_head *head, char separator, struct trial *trial)
     }
 }
 
+static size_t
+filled_max(const struct trial *trial)
+{
+    size_t most = 0;
+
+    for (size_t i = 0; i < trial->row_count; i++)
+        most = trial->rows[i].filled > most ? trial->rows[i].filled : most;
+    return most;
+}
+
 /* The first row that can be the header: it has the usual width, is no comment, and either names
  * most of the columns in use or leaves the first one unnamed. */
 static size_t
 header_find(const struct trial *trial)
 {
-    size_t used = 0, i;
+    const size_t used = filled_max(trial);
+    size_t i;
 
-    for (i = 0; i < trial->row_count; i++)
-        used = trial->rows[i].filled > used ? trial->rows[i].filled : used;
     for (i = 0; i < trial->row_count; i++) {
         const struct row *row = &trial->rows[i];
 
@@ -173,7 +183,7 @@ trial_is_plausible(const struct trial *trial, size_t width, bool may_have_titles
 }
 
 static ftk_status
-separator_detect(struct input_head *head, size_t width, char *separator_out, char *doubtful_out)
+separator_detect(struct input_head *head, size_t width, char *separator_out)
 {
     struct load_input *input = head->input;
     const bool may_have_titles = !input->options.skip_given || input->options.skip > 0;
@@ -185,10 +195,9 @@ separator_detect(struct input_head *head, size_t width, char *separator_out, cha
         trial_run(head, *candidate, &trial);
         const bool has_names = input->options.row_names && trial.score > 0;
 
-        if (!has_names && !trial_is_plausible(&trial, width, may_have_titles)) {
-            if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
-                *doubtful_out = *candidate;
-        } else if (trial.score > score) {
+        if (!has_names && !trial_is_plausible(&trial, width, may_have_titles))
+            continue;
+        if (trial.score > score) {
             best = *candidate;
             score = trial.score;
             rival = 0;
@@ -228,12 +237,12 @@ static ftk_status
 separator_choose(struct input_head *head, char given, size_t width)
 {
     struct load_input *input = head->input;
-    char separator = given, doubtful = 0;
+    char separator = given;
     struct trial trial;
     ftk_status rc = FTK_OK;
 
     if (given == 0)
-        FTK_TRY(separator_detect(head, width, &separator, &doubtful));
+        FTK_TRY(separator_detect(head, width, &separator));
     if (separator != 0 && given == 0 &&
         width == 0) { /* a title, or the header of aligned columns? */
         trial_run(head, separator, &trial);
@@ -243,14 +252,9 @@ separator_choose(struct input_head *head, char given, size_t width)
     if (given == LOAD_INPUT_SPACES || (separator == 0 && width != 1))
         if (input__spaces_detect(head, given != 0))
             goto out;
-    if (separator == 0 && doubtful != 0 && doubtful != ',')
-        ftk_buffer_printf(&input->notes,
-                          "the input is read as one column, as its first row has; if that row "
-                          "is a title, use --skip %" PRIu64 "\n",
-                          input->body_place.line);
-    if (separator == 0)
-        separator = input__has_extension(input, ".tsv") ? '\t' : ',';
-    input->dialect.separator = separator;
+    if (separator == 0 && width == 0 && !input->options.skip_given)
+        input->doubts |= INPUT_DOUBT_LIST;
+    input->dialect.separator = separator != 0 ? separator : ',';
 out:
     return rc;
 }
@@ -332,8 +336,11 @@ titles_skip(struct input_head *head, bool has_header)
             input__skip(input, (size_t)(trial.rows[0].start - start));
         return FTK_OK;
     }
-    if (!options->skip_given && !options->row_names)
+    if (!options->skip_given && !options->row_names) {
         count = titles_count(&trial);
+        if (trial.rows[0].count > 1 && filled_max(&trial) == 1)
+            input->doubts |= INPUT_DOUBT_LIST;
+    }
     if (count == 0)
         likely_header_keep(input, &trial);
     input__skip(input, (size_t)(trial.rows[count].start - start));

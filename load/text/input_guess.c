@@ -15,7 +15,7 @@
 
 #include "load/text/input_internal.h"
 
-enum { ROUNDS_MAX = 8, CHANGES_MAX = 12, ROW_BYTES_MAX = 64 << 10 };
+enum { ROUNDS_MAX = 8, CHANGES_MAX = 16, ROW_BYTES_MAX = 64 << 10 };
 
 struct change {
     struct input_attempt attempt;
@@ -32,6 +32,7 @@ struct search {
     size_t change_count;
     bool advises;
     struct ftk_error advised_error; /* the first that only advice has cured */
+    uint64_t uneven_line;           /* of the first row that --short-rows or --long-rows accepts */
     const char *condition;          /* of the first change that has one */
 };
 
@@ -76,9 +77,14 @@ input__failure_keep(struct load_input *input, enum input_cause cause, struct ftk
         input->failure.backslash |=
             row.bytes[i - 1] == '\\' &&
             (c == dialect->quote || c == dialect->separator || c == '\r' || c == '\n');
+        if (row.bytes[i - 1] == dialect->separator) {
+            input->failure.apostrophe |= c == '\'';
+            input->failure.padded_quote |= c == ' ' && row.bytes[i + 1] == dialect->quote;
+        }
         if (c == dialect->line_end)
             break;
     }
+    input->failure.apostrophe |= row.size > 0 && row.bytes[0] == '\'';
 }
 
 /* ---- the changes that may help --------------------------------------------------------------- */
@@ -135,19 +141,41 @@ mysql_propose(struct search *search)
 }
 
 static void
+skip_propose(struct search *search, uint64_t lines, const char *condition)
+{
+    struct load_input_options *options = change_add(search, condition != NULL, condition);
+
+    options->skip_given = true;
+    options->skip = lines;
+}
+
+/* A row has too many cells if its quotes are not recognized. */
+static void
+long_row_propose(struct search *search)
+{
+    const struct load_input_options *kept = &search->kept.options;
+    struct load_input_options *options;
+
+    if (search->failure.padded_quote && !search->input->dialect.trim && !kept->keep_spaces)
+        change_add(search, false, NULL)->trim = true;
+    if (!search->failure.apostrophe || kept->quote != 0)
+        return;
+    change_add(search, true, NULL)->quote = '\'';
+    options = change_add(search, false, NULL);
+    options->quote = '\'';
+    options->escape = LOAD_INPUT_ESCAPE_NONE;
+}
+
+static void
 widths_propose(struct search *search)
 {
     const struct load_input *input = search->input;
     const bool detects = search->kept.options.separator == 0;
     const bool is_long = search->failure.cause == INPUT_CAUSE_LONG_ROW;
-    struct load_input_options *options;
 
     mysql_propose(search);
-    if (input->likely_skip > 0 && search->failure.line <= input->likely_skip + 1) {
-        options = change_add(search, false, NULL);
-        options->skip_given = true;
-        options->skip = input->likely_skip;
-    }
+    if (input->likely_skip > 0 && search->failure.line <= input->likely_skip + 1)
+        skip_propose(search, input->likely_skip, NULL);
     if (detects && is_long && input->dialect.separator == '\t') /* aligned with several tabs */
         change_add(search, true, NULL)->separator = LOAD_INPUT_SPACES;
     if (detects && input->columns.size == sizeof(uint32_t)) /* its values have commas */
@@ -206,13 +234,17 @@ csv_propose(struct search *search)
         options->quote = given->quote;
     }
     comments_propose(search, failure->comment != NULL ? failure->comment : input->head_comment);
-    if (failure->cause == INPUT_CAUSE_NONE)
+    if (failure->cause == INPUT_CAUSE_TABLE)
+        skip_propose(search, failure->line - 1, "the lines above are a title");
+    if (failure->cause == INPUT_CAUSE_NONE || failure->cause >= INPUT_CAUSE_READING)
         return;
+    if (failure->cause == INPUT_CAUSE_LONG_ROW)
+        long_row_propose(search);
     if (failure->backslash && kept->escape == given->escape &&
         kept->escape != LOAD_INPUT_ESCAPE_BACKSLASH)
         change_add(search, false, NULL)->escape = LOAD_INPUT_ESCAPE_BACKSLASH;
     row_names_propose(search);
-    if (input->dialect.gap != 0 && kept->separator == 0)
+    if (input->dialect.gap != 0 && kept->separator == 0 && !input->header_quoted)
         change_add(search, true, "it is one column")->separator = '\t';
     if (is_width) {
         widths_propose(search);
@@ -268,8 +300,14 @@ advice_write(const struct search *search, struct ftk_buffer *out)
         else
             ftk_buffer_printf(out, " --separator '%c'", kept->separator);
     }
-    if (kept->quote != given->quote)
-        ftk_buffer_printf(out, " --quote %s", kept->quote == '"' ? "'\"'" : "none");
+    if (kept->quote != given->quote) {
+        if (kept->quote == LOAD_INPUT_NO_QUOTE)
+            ftk_buffer_printf(out, " --quote none");
+        else
+            ftk_buffer_printf(out, kept->quote == '"' ? " --quote '\"'" : " --quote \"'\"");
+    }
+    if (kept->trim != given->trim)
+        ftk_buffer_printf(out, " --trim");
     if (kept->short_rows != given->short_rows)
         ftk_buffer_printf(out, " --short-rows");
     if (kept->long_rows != given->long_rows)
@@ -296,10 +334,38 @@ advice_caution(const struct search *search)
     const struct load_input_options *kept = &search->kept.options;
 
     if (kept->long_rows != given->long_rows)
-        return "quote any cell that contains the separator, and if none does, ";
+        return "quote any cell that contains the separator; if only last cells are extra, ";
     if (kept->short_rows != given->short_rows)
         return "if only the last cells of rows are missing, ";
     return "";
+}
+
+/*
+ * Whether the attempt that accepts rows of the wrong width has put cells into the wrong columns.
+ * Rows that lack their last cells, or have further ones, leave the other columns as they are.  A
+ * damaged row, or the start of another table, puts a word among numbers or dates.
+ */
+static bool
+advice_shifts(const struct search *search)
+{
+    enum { TITLE_LINES_MAX = 3 }; /* above the header of another table */
+    const struct input_fields *fields = &search->input->fields;
+    const struct load_input_options *given = &search->input->source.given;
+    const struct load_input_options *kept = &search->kept.options;
+    const uint64_t line = search->uneven_line;
+
+    if (kept->short_rows != given->short_rows && kept->long_rows != given->long_rows)
+        return true;
+    for (uint32_t i = 0; line != 0 && i < input__field_count(fields); i++) {
+        const struct input_evidence *evidence = &input__field(fields, i)->evidence;
+        const bool was_typed = evidence->typed > 0 && evidence->first.line < line;
+        const bool is_near = evidence->odd.line - line <= TITLE_LINES_MAX; /* wraps above it */
+
+        if (was_typed && is_near &&
+            !input__is_marker((struct ftk_text){evidence->odd.text, evidence->odd.size}))
+            return true;
+    }
+    return false;
 }
 
 static ftk_status
@@ -312,7 +378,11 @@ advice_give(const struct search *search)
     advice_write(search, &options);
     FTK_TRY(ftk_buffer_status(&options));
     FTK_ASSERT(options.size > 0);
-    if (search->condition != NULL)
+    if (advice_shifts(search))
+        rc =
+            FTK_FAIL(error->status, "%.*s; correct the input, or split it if it has several tables",
+                     problem_size(error), error->text);
+    else if (search->condition != NULL)
         rc = FTK_FAIL(error->status, "%s; but if %s, use%s", error->text, search->condition,
                       (const char *)options.bytes);
     else
@@ -325,30 +395,31 @@ out:
 
 /* ---- input with two readings ----------------------------------------------------------------- */
 
+ftk_status
+input__header_refuse(const struct load_input *input, const char *evidence)
+{
+    const uint64_t line = input->header_line, above = input->repeats.titled ? line - 1 : 0;
+    char skip[32] = "";
+
+    FTK_ASSERT(line > 0);
+    if (above > 0)
+        snprintf(skip, sizeof(skip), "--skip %" PRIu64 " ", above);
+    /* The other files of a load may have a header. */
+    return FTK_FAIL(FTK_INVALID,
+                    "%sline %" PRIu64 " may be the header or data; --skip %" PRIu64 " makes it the "
+                    "header, and %s%s loads it",
+                    evidence, line, above, skip,
+                    input->options.several && above == 0 ? "--fields with the names of the columns"
+                                                         : "--no-header");
+}
+
 /* A first row with numbers or dates is a header only if one of its words stands above such values. */
 static ftk_status
 header_check(const struct load_input *input)
 {
-    if (input->typed_header == 0 || input->repeats.typed || input->dumped)
-        return FTK_OK;
-    if (input->options.skip_given)
-        return FTK_OK;
-    const uint64_t line = input->typed_header;
-
-    if (!input->repeats.titled && input->options.several) /* the others may have a header */
-        return FTK_FAIL(FTK_INVALID,
-                        "line %" PRIu64 " may be the header or data; --skip 0 makes it the header, "
-                        "and --fields with the names of the columns loads it",
-                        line);
-    if (!input->repeats.titled)
-        return FTK_FAIL(FTK_INVALID,
-                        "line %" PRIu64 " may be the header or data; --skip 0 makes it the header, "
-                        "and --no-header loads it",
-                        line);
-    return FTK_FAIL(FTK_INVALID,
-                    "line %" PRIu64 " may be the header or data; --skip %" PRIu64 " makes it the "
-                    "header, and --skip %" PRIu64 " --no-header loads it",
-                    line, line - 1, line - 1);
+    if (input->typed_header && (input->doubts & INPUT_DOUBT_HEADER) != 0)
+        return input__header_refuse(input, "");
+    return FTK_OK;
 }
 
 /* The line that may be a comment: a header such as "# made in May, by Ann", or a row that makes a
@@ -386,23 +457,30 @@ comments_check(const struct load_input *input)
                     line, line < input->body_place.line ? "#" : "# ");
 }
 
-/* In TSV without quoting, two quotation marks may enclose whole rows by chance. */
-static ftk_status
-quoted_rows_check(const struct load_input *input)
+static bool
+is_between_apostrophes(struct ftk_text text)
 {
-    if (input->options.quote != 0)
+    return text.size > 2 && text.bytes[0] == '\'' && text.bytes[text.size - 1] == '\'';
+}
+
+/* Apostrophes around the name or the first value of a column may be its quotes. */
+static ftk_status
+apostrophes_check(const struct load_input *input)
+{
+    if (input->options.quote != 0 || input->header_quoted)
         return FTK_OK;
-    if (input->dumped || input->header_quoted || input__is_copy(&input->dialect))
+    if (input->dumped || input__is_copy(&input->dialect))
         return FTK_OK;
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_field *field = input__field(&input->fields, i);
+        const struct input_example *first = &field->evidence.first;
 
-        if ((field->evidence.saw & INPUT_SAW_QUOTED_ROWS) != 0)
-            return FTK_FAIL(
-                FTK_INVALID,
-                "a quoted cell of '%.40s' has tabs and line ends; --quote '\"' loads it "
-                "as one cell, and --quote none as rows",
-                input__field_name(&input->fields, field));
+        if (is_between_apostrophes(input__field_key(&input->fields, field)) ||
+            is_between_apostrophes((struct ftk_text){first->text, first->size}))
+            return FTK_FAIL(FTK_INVALID,
+                            "apostrophes may be the quotes of column %" PRIu32 "; --quote \"'\" "
+                            "removes them, and --quote '\"' keeps them",
+                            i + 1);
     }
     return FTK_OK;
 }
@@ -418,7 +496,7 @@ trailing_check(const struct load_input *input)
                     "contains the separator, and if none does, use --long-rows");
 }
 
-/* A file that is called CSV and has only spaces may be a list of values such as "555 1234". */
+/* Whole numbers between single spaces may be one value, such as "555 1234". */
 static ftk_status
 spaces_check(const struct load_input *input)
 {
@@ -426,8 +504,13 @@ spaces_check(const struct load_input *input)
 
     if (!has_single_spaces || input->options.separator != 0 || input->header_quoted)
         return FTK_OK;
-    if (!input__has_extension(input, ".csv"))
-        return FTK_OK;
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        const struct input_evidence *evidence = &input__field(&input->fields, i)->evidence;
+        const bool is_whole = (evidence->readings & INPUT_AS_INT(FTK_DECIMAL_PLAIN)) != 0;
+
+        if (!is_whole && (evidence->saw & INPUT_SAW_CODE) == 0)
+            return FTK_OK;
+    }
     return FTK_FAIL(FTK_INVALID, "spaces may separate the cells; --separator spaces splits the "
                                  "rows there, and --separator tab reads one column");
 }
@@ -439,7 +522,7 @@ readings_check(const struct load_input *input)
 
     FTK_TRY(comments_check(input));
     FTK_TRY(header_check(input));
-    FTK_TRY(quoted_rows_check(input));
+    FTK_TRY(apostrophes_check(input));
     FTK_TRY(trailing_check(input));
     FTK_TRY(spaces_check(input));
     rc = input__part_check(input);
@@ -472,7 +555,12 @@ static void
 change_keep(struct search *search, const struct change *change)
 {
     const bool is_advice = change->attempt.plain_ids == search->kept.plain_ids;
+    const struct load_input_options *options = &change->attempt.options;
+    const bool accepts_uneven = options->short_rows != search->kept.options.short_rows ||
+                                options->long_rows != search->kept.options.long_rows;
 
+    if (accepts_uneven && search->uneven_line == 0)
+        search->uneven_line = search->failure.line;
     search->kept = change->attempt;
     if (is_advice && !search->advises)
         search->advised_error = search->error;

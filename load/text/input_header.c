@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/text/input_header.c -- the columns of CSV, from its header or from --fields. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -228,19 +229,6 @@ rule_skip(struct load_input *input)
     input__skip(input, (size_t)(next - text.bytes));
 }
 
-/* Whether the row, which was split with trimming, has a space after every separator. */
-static bool
-is_padded(const struct input_split *split)
-{
-    for (size_t i = 1; i < split->count && i < split->capacity; i++) {
-        const bool is_last_empty = i + 1 == split->count && split->cells[i].text.size == 0;
-
-        if (*split->cells[i].start != ' ' && !(is_last_empty && i > 1))
-            return false;
-    }
-    return split->count > 1;
-}
-
 static bool
 keeps_spaces(const struct load_input *input)
 {
@@ -253,38 +241,14 @@ trim_choose(struct input_head *head)
 {
     struct load_input *input = head->input;
 
-    if (keeps_spaces(input))
+    if (keeps_spaces(input)) {
         input->dialect.trim = false;
-    else
-        input->dialect.trim = input->dialect.gap != 0 || is_padded(&head->split);
-}
-
-/* Rows such as `Ann, "Oslo, Norway"` may follow a header without spaces.  Their quotes open a cell
- * only if the spaces are layout, so they are if every one of the first rows has them throughout. */
-static bool
-rows_pad_quotes(struct input_head *head)
-{
-    enum { ROWS_MAX = 20 };
-    const struct ftk_text text = input__pending(head->input);
-    const char *const end = text.bytes + text.size;
-    const size_t width = head->input->columns.size / sizeof(uint32_t);
-    struct input_dialect dialect = head->input->dialect;
-    struct input_split *split = &head->split;
-    bool has_quotes = false;
-
-    dialect.trim = true;
-    split->at = text.bytes;
-    for (size_t row = 0; row < ROWS_MAX && split->at < end; row++) {
-        if (input__csv_split(&dialect, end, split) != FTK_OK)
-            return false;
-        if (split->filled == 0)
-            continue;
-        if (split->count != width || !is_padded(split))
-            return false;
-        for (size_t i = 1; i < width; i++)
-            has_quotes |= split->cells[i].quoted;
+    } else if (input->options.trim || input->dialect.gap != 0) {
+        input->dialect.trim = true;
+    } else if (input__is_padded(&head->split)) {
+        input->dialect.trim = true;
+        input->doubts |= INPUT_DOUBT_PADDING;
     }
-    return has_quotes;
 }
 
 /* With a list of fields, skip a first row that only repeats their names. */
@@ -344,16 +308,36 @@ dump_detect(struct input_head *head)
     input->dialect.marks &= !input->dumped || input->decoder.marked;
 }
 
+/* Whether a cell is a value rather than a name: it has digits but no letter, as 007, 13:05 and $5
+ * do, or it is an address of mail or of the web. */
+static bool
+resembles_value(struct ftk_text cell)
+{
+    const char *at_sign = memchr(cell.bytes, '@', cell.size), *end = cell.bytes + cell.size;
+    bool has_digit = false, has_letter = false;
+
+    for (const char *at = cell.bytes; at < end; at++) {
+        has_digit |= isdigit((uint8_t)*at) != 0;
+        has_letter |= isalpha((uint8_t)*at) != 0 || (*at & 0x80) != 0;
+    }
+    if (at_sign != NULL && at_sign > cell.bytes && memchr(cell.bytes, ' ', cell.size) == NULL)
+        return memchr(at_sign, '.', (size_t)(end - at_sign)) != NULL;
+    return (has_digit && !has_letter) || memmem(cell.bytes, cell.size, "://", 3) != NULL;
+}
+
 static void
 header_observe(const struct input_head *head)
 {
     struct load_input *input = head->input;
 
+    input->header_line = input->body_place.line;
     if (input->options.row_names)
         return;
-    for (size_t i = 0; i < head->split.count; i++)
-        if (input__is_typed(input, head->split.cells[i].text))
-            input->typed_header = input->body_place.line;
+    for (size_t i = 0; i < head->split.count; i++) {
+        const struct ftk_text cell = head->split.cells[i].text;
+
+        input->typed_header |= input__is_typed(input, cell) || resembles_value(cell);
+    }
 }
 
 static ftk_status
@@ -372,7 +356,8 @@ header_read(struct input_head *head)
     dialect.trim = !input->options.keep_spaces;
     dialect.comment = NULL;
     FTK_TRY(row_split(head, &dialect, text, &place));
-    input->header_quoted = head->split.cells[0].quoted;
+    for (size_t i = 0; i < head->split.count; i++)
+        input->header_quoted |= head->split.cells[i].quoted;
     row.size = (size_t)(head->split.at - text.bytes);
     if (row.size == text.size && !input->decoder.ended &&
         text.bytes[text.size - 1] != input->dialect.line_end)
@@ -392,8 +377,6 @@ header_read(struct input_head *head)
     header_observe(head);
     input__skip(input, row.size);
     rule_skip(input);
-    if (!input->dialect.trim && !keeps_spaces(input))
-        input->dialect.trim = rows_pad_quotes(head);
 out:
     return input__fail_at(rc, place);
 }
@@ -460,9 +443,9 @@ out:
     return rc;
 }
 
-/* Some programs end each row with a separator, but not the header.  If the first row has empty
- * cells after the last column, all rows must have as many.  Otherwise a cell such as 1,250 that
- * lacks its quotes would shift the row unnoticed. */
+/* Some programs end each row with a separator.  If the first row has empty cells after the last of
+ * --fields, all rows must have as many.  Otherwise a cell such as 1,250 that lacks its quotes would
+ * shift the row unnoticed.  A header gets no such allowance, because it may have lost a name. */
 static void
 trailing_count(struct input_head *head)
 {
@@ -483,6 +466,17 @@ trailing_count(struct input_head *head)
         input->trailing = split.count - width;
 }
 
+/* Whether more than its position shows that the header is one. */
+static bool
+header_is_proven(const struct load_input *input)
+{
+    const struct load_input_options *options = &input->options;
+
+    if (options->skip_given || options->row_names || options->chosen != NULL)
+        return true;
+    return input->repeats.typed || input->dumped;
+}
+
 ftk_status
 input__header_read(struct input_head *head)
 {
@@ -494,7 +488,10 @@ input__header_read(struct input_head *head)
     else if (!input->dialect.script)
         listed_header_skip(head);
     FTK_TRY(input__header_keep(head));
-    trailing_count(head);
+    if (input->header_line != 0 && !header_is_proven(input))
+        input->doubts |= INPUT_DOUBT_HEADER;
+    if (input->header_line == 0)
+        trailing_count(head);
     if (input->options.long_rows)
         FTK_TRY(surplus_add(head));
     rc = input__order_choose(input);

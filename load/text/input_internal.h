@@ -45,6 +45,8 @@ enum input_cause {
     INPUT_CAUSE_ID,        /* "$id" or "$version" is no number */
     INPUT_CAUSE_AFTER_END, /* of COPY text */
     INPUT_CAUSE_BACKSLASH, /* the last character of COPY text */
+    INPUT_CAUSE_READING,   /* the row casts doubt on how all rows are read (input_verify.c) */
+    INPUT_CAUSE_TABLE,     /* likewise, because it may be the header of a table */
 };
 
 /* Things in the input that get a note, with the line on which each first occurs. */
@@ -77,12 +79,11 @@ enum {
     INPUT_SAW_MISFIT = 1 << 5, /* in the conversion: the field must be widened */
     INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
     INPUT_SAW_FRACTION = 1 << 7,
-    INPUT_SAW_EMPTY = 1 << 8,        /* a quoted empty cell */
-    INPUT_SAW_TIME = 1 << 9,         /* a date with a time of day */
-    INPUT_SAW_ZONE = 1 << 10,        /* and with a time zone */
-    INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
-    INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
-    INPUT_SAW_TOP = 1 << 13,         /* a key of the record itself */
+    INPUT_SAW_EMPTY = 1 << 8,  /* a quoted empty cell */
+    INPUT_SAW_TIME = 1 << 9,   /* a date with a time of day */
+    INPUT_SAW_ZONE = 1 << 10,  /* and with a time zone */
+    INPUT_SAW_TOTAL = 1 << 11, /* the word, at the start of the last row */
+    INPUT_SAW_TOP = 1 << 13,   /* a key of the record itself */
     INPUT_SAW_TRIMMED = 1 << 14,
     INPUT_SAW_SHAPES = 1 << 15,     /* dates or booleans that are written in several ways */
     INPUT_SAW_OWN_WORD = 1 << 16,   /* one of evidence.words is no usual marker for no value */
@@ -439,6 +440,33 @@ struct ftk_text input__line(const struct input_dialect *dialect, const char *at,
 /* Whether a line only underlines a header, as "----+---" does. */
 bool input__is_rule(struct ftk_text line);
 
+/* ---- verifying the layout (input_verify.c) --------------------------------------------------- */
+
+/* What the first rows have proposed, and the width of a row cannot verify. */
+enum {
+    INPUT_DOUBT_LIST = 1 << 0,    /* each row has one value */
+    INPUT_DOUBT_PADDING = 1 << 1, /* the spaces around cells are no data */
+    INPUT_DOUBT_HEADER = 1 << 2,  /* a first row of words above other words is the header */
+};
+
+/* Of a cell without quotes, whether or not it was trimmed. */
+static inline bool
+input__has_outer_spaces(const struct input_cell *cell)
+{
+    const char *end = cell->text.bytes + cell->text.size;
+
+    if (cell->quoted || cell->text.size == 0)
+        return false;
+    return *cell->start == ' ' || *end == ' ' || end[-1] == ' ';
+}
+
+/* Whether the row, which was split with trimming, has a space after every separator. */
+bool input__is_padded(const struct input_split *split);
+/* Returns FTK_INVALID, with the options for both readings, if the row contradicts the layout. */
+ftk_status input__row_verify(struct input_chunk *chunk, const struct input_split *split);
+/* Returns FTK_INVALID, because the header may be data.  The message starts with `evidence`. */
+ftk_status input__header_refuse(const struct load_input *input, const char *evidence);
+
 /* ---- the start of CSV (input_dialect.c, input_spaces.c, input_header.c) ---------------------- */
 
 struct input_head {
@@ -541,8 +569,6 @@ ftk_status input__json_group(struct input_chunk *chunk, uint32_t index, struct f
 
 /* ---- tables in JSON (input_json_shape.c, input_json_reshape.c) ------------------------------- */
 
-enum { INPUT_SHAPE_BYTES = 8 << 20 }; /* from which a shape is detected */
-
 /* Where one JSON value has its records. */
 struct input_shape {
     enum load_input_orient orient; /* LOAD_INPUT_ORIENT_DETECT: it has none */
@@ -554,8 +580,10 @@ struct input_shape {
 struct input_shape input__shape_find(struct ftk_text value, struct ftk_buffer *scratch);
 /* The same for an object or array that holds the records itself. */
 struct input_shape input__own_shape(struct ftk_text value, struct ftk_buffer *scratch);
-/* Returns FTK_INVALID, with the options for each reading of an object that has this shape. */
-ftk_status input__shape_refuse(const struct input_shape *shape);
+/* Returns FTK_INVALID, with the options for each reading of an object that has this shape.
+ * `value` is the object, whose other tables are named too. */
+ftk_status input__shape_refuse(const struct input_shape *shape, struct ftk_text value,
+                               struct ftk_buffer *scratch);
 /* Whether the first row of an array of arrays names the columns. */
 bool input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch);
 /* The members "columns", "index" and "data" of the orient "split"; false if it is not that. */
@@ -595,9 +623,6 @@ ftk_status input__fields_bind(struct load_input *input, kiln_txn *txn);
 
 /* ---- the reader ------------------------------------------------------------------------------ */
 
-/* Whether the name of the file ends so, apart from an ending such as ".gz". */
-bool input__has_extension(const struct load_input *input, const char *extension);
-
 /* Whether places count records, because the text has been rewritten with one on each line. */
 bool input__counts_records(const struct load_input *input);
 /* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
@@ -617,6 +642,8 @@ struct input_failure {
     const char *comment; /* the prefix, if the row reads like a comment; or NULL */
     bool backslash;      /* one may escape a quote, a separator or the row's end */
     bool end_marker;     /* the row is that of COPY */
+    bool apostrophe;     /* one starts a cell */
+    bool padded_quote;   /* a space and a quote start a cell */
 };
 
 /* Start the decoder again at the first byte. */
@@ -663,8 +690,10 @@ struct load_input {
     uint32_t surplus_field;    /* for --long-rows */
     struct ftk_buffer gutters; /* of the dialect */
     struct input_repeats repeats;
-    bool dumped;  /* kiln wrote the CSV, so cells are taken as they are */
-    bool sampled; /* the survey has not seen all of the input */
+    uint64_t header_line;
+    uint32_t doubts; /* INPUT_DOUBT_* */
+    bool dumped;     /* kiln wrote the CSV, so cells are taken as they are */
+    bool sampled;    /* the survey has not seen all of the input */
 
     /* The rest belongs to the caller's thread. */
     _Alignas(128) struct input_fields fields;
@@ -676,7 +705,7 @@ struct load_input {
     struct input_failure failure;
     const char *head_comment; /* the usual comment prefix that the input starts with, or NULL */
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
-    uint64_t typed_header;    /* the line of a header whose numbers or dates may be data, or 0 */
+    bool typed_header;        /* it has values such as numbers or dates, so it may be data */
     bool header_quoted;
     bool is_table;     /* the JSON is one value, and is rewritten without an option */
     uint64_t surveyed; /* records */
@@ -708,5 +737,12 @@ struct load_input {
     size_t cursor_offset;
     struct input_chunk chunks[INPUT_CHUNKS_MAX];
 };
+
+/* Whether this pass verifies the rows.  The conversion need not repeat a complete survey. */
+static inline bool
+input__verifies(const struct input_chunk *chunk)
+{
+    return chunk->surveys || chunk->input->sampled;
+}
 
 #endif

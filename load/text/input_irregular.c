@@ -254,7 +254,8 @@ trimmed_add(struct input_split *split, const char *first, const char *last)
     cell_add(split, &(struct input_cell){.text = {first, (size_t)(last - first)}, .start = first});
 }
 
-/* Split a line at the longest run of spaces in each gutter.  false: some gutter has no space. */
+/* Split a line at the longest run of spaces in each gutter.  The gutters come from the first rows,
+ * so a later value may reach into one.  false: some gutter has no space, or two longest runs. */
 static bool
 aligned_split(const struct input_dialect *dialect, struct ftk_text line, struct input_split *split)
 {
@@ -266,17 +267,19 @@ aligned_split(const struct input_dialect *dialect, struct ftk_text line, struct 
         const struct input_gutter *gutter = &dialect->gutters[i];
         const char *cut = NULL;
         size_t run = 0, longest = 0;
+        bool is_tied = false;
 
         for (; position < gutter->end; position++) {
             run = position >= gutter->start && (at == end || *at == ' ') ? run + 1 : 0;
-            if (run > longest) {
+            if (run > 0 && run >= longest) {
+                is_tied = run == longest;
                 longest = run;
                 cut = at;
             }
             for (at += at < end; at < end && (*at & 0xc0) == 0x80;)
                 at++;
         }
-        if (cut == NULL)
+        if (cut == NULL || is_tied)
             return false;
         trimmed_add(split, first, cut);
         first = cut;

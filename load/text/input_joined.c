@@ -4,8 +4,8 @@
  *
  * A row that has the header's cells is skipped.  The same names in another order mean that the
  * later rows would go into the wrong fields, which is an error.  In a table that has only text,
- * such a row may also be data, and so may the name of a single column.  These are loaded with a
- * note.
+ * such a row may also be data, so input_verify.c refuses the header's own cells unless an option
+ * has confirmed the header.  Reordered names, and the name of a single column, get a note there.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -144,8 +144,8 @@ input__header_keep(struct input_head *head)
         split.count + input->options.row_names != split.capacity ||
         split.count >= head->split.capacity)
         goto out;
-    if (input->typed_header != 0 && names_are_periods(head, split.cells, split.count)) {
-        input->typed_header = 0;
+    if (input->typed_header && names_are_periods(head, split.cells, split.count)) {
+        input->typed_header = false;
         repeats->typed = true;
     }
     for (size_t i = 0; i < split.count; i++)
@@ -173,6 +173,19 @@ cells_are_among(const struct input_cell *cells, const struct input_cell *others,
     return true;
 }
 
+/* Whether a row of another width starts as the header does, or is its start. */
+static bool
+starts_another_table(const struct input_repeats *repeats, const struct input_split *split)
+{
+    const struct input_cell *names = (const void *)repeats->cells.bytes;
+    const size_t common = split->count < repeats->count ? split->count : repeats->count;
+    size_t same = 0;
+
+    while (same < common && cells_are_equal(&split->cells[same], &names[same]))
+        same++;
+    return same >= 2 && 2 * same > common && split->filled != repeats->count;
+}
+
 ftk_status
 input__header_match(struct input_chunk *chunk, const struct input_split *split, bool *skipped_out)
 {
@@ -183,6 +196,10 @@ input__header_match(struct input_chunk *chunk, const struct input_split *split, 
     size_t same = 0;
 
     *skipped_out = false;
+    if (split->count != repeats->count && repeats->typed && starts_another_table(repeats, split)) {
+        chunk->fault = chunk->start;
+        return FTK_FAIL(FTK_INVALID, "a table with other columns starts here; split the file");
+    }
     if (split->count != repeats->count)
         return FTK_OK;
     while (same < split->count && cells_are_equal(&split->cells[same], &names[same]))
@@ -194,10 +211,13 @@ input__header_match(struct input_chunk *chunk, const struct input_split *split, 
         input__event(chunk, INPUT_EVENT_HEADER_LOADED, chunk->start);
         return FTK_OK;
     }
+    if (!certain && (chunk->input->doubts & INPUT_DOUBT_HEADER) != 0)
+        return FTK_OK;
     if (same < split->count || repeats->titled) {
         chunk->fault = chunk->start;
         return FTK_FAIL(FTK_INVALID,
-                        "the header is repeated here%s; name the files instead of joining them",
+                        "the header is repeated here%s; name the files instead of joining them, "
+                        "or split the file",
                         same < split->count ? " with its columns in another order"
                                             : ", so a title above it would be loaded as a row");
     }

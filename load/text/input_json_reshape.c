@@ -439,20 +439,45 @@ level_open(struct load_input *input, char open, bool target, const char *rest)
     return FTK_OK;
 }
 
-/* Whether one of the first records has a member "key" of its own. */
+static bool
+has_member(struct ftk_text value, const char *name, struct ftk_buffer *scratch)
+{
+    if (*value.bytes != '{' || memmem(value.bytes, value.size, name, strlen(name)) == NULL)
+        return false;
+    for (struct input_items members = input__items(value, scratch); input__items_next(&members);)
+        if (input__key_is(&members, name))
+            return true;
+    return false;
+}
+
+/* Whether one of the records has a member "key" of its own. */
 static bool
 records_have_key(struct ftk_text target, struct ftk_buffer *scratch)
 {
-    struct input_items records = input__items(target, scratch), members;
+    struct input_items records = input__items(target, scratch);
 
-    while (input__items_next(&records)) {
-        if (*records.value.bytes != '{')
-            continue;
-        for (members = input__items(records.value, scratch); input__items_next(&members);)
-            if (input__key_is(&members, "key"))
-                return true;
-    }
+    while (input__items_next(&records))
+        if (has_member(records.value, "key", scratch))
+            return true;
     return false;
+}
+
+/* Read the target for the choice of its orient: an object up to the limit of a record, and the
+ * start of an array. */
+static ftk_status
+target_sample(struct load_input *input, char open)
+{
+    const bool is_stream = input->options.batch != 0;
+    struct ftk_text value;
+    ftk_status rc = FTK_OK;
+
+    if (open == '{' && (!is_stream || input->reshape.orient == LOAD_INPUT_ORIENT_DETECT)) {
+        rc = value_read(input, &value);
+        return rc == FTK_TOOBIG ? FTK_OK : rc;
+    }
+    if (!is_stream && raw_text(input->reshape.state).size < INPUT_HEAD_BYTES)
+        rc = raw_fill(input, INPUT_HEAD_BYTES);
+    return rc;
 }
 
 /* At the first target, decide how all of them are read. */
@@ -461,16 +486,14 @@ orient_choose(struct load_input *input, char open)
 {
     struct input_reshape *reshape = &input->reshape;
     struct input_reshape_state *state = reshape->state;
-    size_t sample = open == '{' ? INPUT_SHAPE_BYTES : INPUT_HEAD_BYTES;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    if (input->options.batch == 0 && raw_text(state).size < sample)
-        FTK_TRY(raw_fill(input, sample));
+    FTK_TRY(target_sample(input, open));
     if (reshape->orient == LOAD_INPUT_ORIENT_DETECT) {
         const struct input_shape shape = input__own_shape(raw_text(state), &state->scratch);
 
         if (shape.orient != LOAD_INPUT_ORIENT_DETECT && !shape.certain)
-            return input__shape_refuse(&shape);
+            return input__shape_refuse(&shape, raw_text(state), &state->scratch);
         reshape->orient = shape.certain ? shape.orient : LOAD_INPUT_ORIENT_RECORDS;
     }
     if (reshape->orient == LOAD_INPUT_ORIENT_INDEX && open == '{' && reshape->key_name == NULL)
@@ -498,6 +521,12 @@ record_take(struct load_input *input, char open)
         return FTK_FAIL(FTK_INVALID, "a record is a JSON object, and this array holds other "
                                      "values; --orient values loads them");
     FTK_TRY(value_read(input, &value));
+    if (reshape->orient == LOAD_INPUT_ORIENT_INDEX && reshape->key_name != NULL &&
+        has_member(value, reshape->key_name, &reshape->state->scratch))
+        return FTK_FAIL(FTK_INVALID,
+                        "the record has a member \"%s\", which is the field for the keys; rename "
+                        "it, or load a file with a --max-record of its size",
+                        reshape->key_name);
     if (reshape->orient == LOAD_INPUT_ORIENT_INDEX)
         keyed_write(input, value);
     else if (reshape->header && reshape->state->after_open && open == '[')

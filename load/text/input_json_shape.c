@@ -13,7 +13,10 @@
 
 #include "load/text/input_internal.h"
 
-enum { DEPTH_MAX = 5 }; /* of wrappers */
+enum {
+    DEPTH_MAX = 5,      /* of wrappers */
+    OTHERS_BYTES = 100, /* of the list of further tables in a message */
+};
 
 static bool
 is_container(struct ftk_text value)
@@ -206,61 +209,97 @@ input__own_shape(struct ftk_text value, struct ftk_buffer *scratch)
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
 
-/* The value's own table, or else that of its largest member that has one. */
-static struct input_shape
-shape_find(struct ftk_text value, struct ftk_buffer *scratch, int depth)
+/* A search for the tables in a value. */
+struct finder {
+    struct ftk_buffer *scratch;
+    char path[KILN_NAME_MAX + 1]; /* of the value in hand */
+    struct input_shape largest;
+    size_t largest_size;
+    const char *known;         /* the path of a table that `others` omits, or NULL */
+    char others[OTHERS_BYTES]; /* options for --member, each after a comma */
+};
+
+static void
+other_add(struct finder *finder)
 {
-    struct input_shape best = input__own_shape(value, scratch);
-    struct input_items items = input__items(value, scratch);
-    size_t best_size = 0;
+    const size_t used = strlen(finder->others);
+    char quoted[INPUT_QUOTED_MAX];
 
-    if (best.orient != LOAD_INPUT_ORIENT_DETECT || !items.object || depth == DEPTH_MAX)
-        return best;
-    while (input__items_next(&items)) {
+    if (finder->known == NULL || strcmp(finder->known, finder->path) == 0)
+        return;
+    if (used > 0 && finder->others[used - 1] == '.') /* it is full */
+        return;
+    input__quote(quoted, finder->path, "");
+    const bool fits = used + strlen(quoted) + sizeof(", , ...") <= sizeof(finder->others);
+
+    strcpy(stpcpy(finder->others + used, ", "), fits ? quoted : "..."); /* NOLINT(*strcpy) */
+}
+
+/* Visit the value's own table, or else those of its members. */
+static void
+tables_find(struct finder *finder, struct ftk_text value, int depth)
+{
+    const struct input_shape own = input__own_shape(value, finder->scratch);
+    struct input_items items = input__items(value, finder->scratch);
+    const size_t used = strlen(finder->path);
+
+    if (own.orient != LOAD_INPUT_ORIENT_DETECT) {
+        other_add(finder);
+        if (value.size <= finder->largest_size)
+            return;
+        finder->largest = own;
+        finder->largest_size = value.size;
+        memcpy(finder->largest.path, finder->path, used + 1);
+        return;
+    }
+    while (items.object && depth < DEPTH_MAX && input__items_next(&items)) {
         const struct ftk_text key = {items.key.bytes + 1, items.key.size - 2};
-        const bool is_nameable = key.size > 0 && memchr(key.bytes, '\\', key.size) == NULL;
+        const bool is_nameable = key.size > 0 && memchr(key.bytes, '\\', key.size) == NULL &&
+                                 used + key.size + 2 <= sizeof(finder->path);
 
-        if (!is_nameable || !is_container(items.value) || items.value.size <= best_size)
+        if (!is_nameable || !is_container(items.value))
             continue;
         if (input__key_is(&items, "schema")) /* in pandas' orient "table", it lists the columns */
             continue;
-        const struct input_shape inner = shape_find(items.value, scratch, depth + 1);
-        const size_t rest = strlen(inner.path);
-
-        if (inner.orient == LOAD_INPUT_ORIENT_DETECT || key.size + rest + 2 > sizeof(best.path))
-            continue;
-        best = inner;
-        best_size = items.value.size;
-        memcpy(best.path, key.bytes, key.size);
-        best.path[key.size] = rest > 0 ? '.' : 0;
-        memcpy(best.path + key.size + 1, inner.path, rest + 1);
+        snprintf(finder->path + used, sizeof(finder->path) - used, "%s%.*s", used > 0 ? "." : "",
+                 (int)key.size, key.bytes);
+        tables_find(finder, items.value, depth + 1);
+        finder->path[used] = 0;
     }
-    return best;
 }
 
 struct input_shape
 input__shape_find(struct ftk_text value, struct ftk_buffer *scratch)
 {
-    return shape_find(value, scratch, 0);
+    struct finder finder = {.scratch = scratch};
+
+    tables_find(&finder, value, 0);
+    return finder.largest;
 }
 
 ftk_status
-input__shape_refuse(const struct input_shape *shape)
+input__shape_refuse(const struct input_shape *shape, struct ftk_text value,
+                    struct ftk_buffer *scratch)
 {
-    char member[INPUT_QUOTED_MAX + 16] = "", quoted[INPUT_QUOTED_MAX];
+    char member[INPUT_QUOTED_MAX + 16] = "", quoted[INPUT_QUOTED_MAX],
+                                   others[OTHERS_BYTES + 32] = "";
     const char *const problem =
         "the object may hold a table; --orient records loads it as one record";
+    struct finder finder = {.scratch = scratch, .known = shape->path};
 
     FTK_ASSERT(shape->orient != LOAD_INPUT_ORIENT_DETECT);
     if (shape->path[0] != 0)
         snprintf(member, sizeof(member), " --member %s", input__quote(quoted, shape->path, ""));
+    tables_find(&finder, value, 0);
+    if (finder.others[0] != 0)
+        snprintf(others, sizeof(others), "; other tables:%s", finder.others + 1);
     if (shape->certain)
-        return FTK_FAIL(FTK_INVALID, "%s, and%s loads only the table", problem, member);
+        return FTK_FAIL(FTK_INVALID, "%s, and%s loads only the table%s", problem, member, others);
     if (shape->orient == LOAD_INPUT_ORIENT_COLUMNS)
-        return FTK_FAIL(FTK_INVALID, "%s, and%s --orient columns loads each array as a column",
-                        problem, member);
+        return FTK_FAIL(FTK_INVALID, "%s, and%s --orient columns loads each array as a column%s",
+                        problem, member, others);
     return FTK_FAIL(FTK_INVALID,
                     "%s,%s --orient columns its objects as columns, and%s --orient index "
-                    "as records",
-                    problem, member, member);
+                    "as records%s",
+                    problem, member, member, others);
 }

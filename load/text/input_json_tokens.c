@@ -143,31 +143,41 @@ preamble_skip(struct load_input *input)
                           input->body_place.line);
 }
 
-/* Find the shape of input that is an array of arrays, or seems to be one object. */
+/*
+ * Find the shape of input that is an array of arrays, or one object.  The object is read to its
+ * end, or to the limit of a record, beyond which it can only be a table.  A stream is not read past
+ * an object without a table, because its writer may send no more for a while.
+ */
 static ftk_status
 shape_detect(struct load_input *input, struct ftk_buffer *scratch, struct input_shape *shape_out)
 {
+    const size_t limit = (size_t)input->options.record_bytes_max;
+    const bool is_stream = input->options.batch != 0;
     struct ftk_text text = input__pending(input);
     struct ftk_json_scan json = {text.bytes + 1, text.bytes + text.size};
-    const bool may_wait = input->options.batch != 0 && !input->decoder.ended;
-    const bool is_dump = strncmp(text.bytes, "{\"$id\":", 7) == 0;
     ftk_status rc = FTK_OK;
 
     if (*text.bytes == '[' && ftk_json_peek(&json) == '[')
         *shape_out = input__shape_find(text, scratch);
-    if (*text.bytes != '{' || may_wait || is_dump)
+    if (*text.bytes != '{' || strncmp(text.bytes, "{\"$id\":", 7) == 0)
         return FTK_OK;
     for (;;) {
         json = (struct ftk_json_scan){text.bytes, text.bytes + text.size};
         const bool is_complete = input__json_skip(&json, scratch) == FTK_OK;
+        const bool is_malformed =
+            !is_complete && memchr(json.at, '\n', (size_t)(json.end - json.at)) != NULL;
 
         if (is_complete && ftk_json_peek(&json) != 0) /* each of several objects is a record */
             goto out;
-        if (!is_complete && input->decoder.ended) /* the parser reports the error */
+        if (is_malformed || (!is_complete && input->decoder.ended)) /* the parser reports it */
             goto out;
-        if (input->decoder.ended || text.size >= INPUT_SHAPE_BYTES)
+        if (input->decoder.ended || text.size > limit)
             break;
-        FTK_TRY(input__fill(input, 2 * text.size, false));
+        if (is_complete && is_stream &&
+            input__shape_find(text, scratch).orient == LOAD_INPUT_ORIENT_DETECT)
+            goto out;
+        FTK_TRY(input__fill(input, text.size < limit / 2 ? 2 * text.size : limit + 1,
+                            is_stream && (is_complete || text.size < INPUT_HEAD_BYTES)));
         text = input__pending(input);
     }
     *shape_out = input__shape_find(text, scratch);
@@ -179,8 +189,6 @@ ftk_status
 input__json_begin(struct load_input *input)
 {
     const struct load_input_options *options = &input->options;
-    const bool is_lines =
-        input__has_extension(input, ".jsonl") || input__has_extension(input, ".ndjson");
     struct input_reshape *reshape = &input->reshape;
     struct input_shape shape = {.orient = LOAD_INPUT_ORIENT_DETECT};
     struct ftk_buffer scratch = {0};
@@ -192,8 +200,8 @@ input__json_begin(struct load_input *input)
         FTK_TRY(shape_detect(input, &scratch, &shape));
     FTK_TRY(ftk_buffer_status(&scratch));
     input->is_table = shape.certain && shape.path[0] == 0;
-    if (shape.orient != LOAD_INPUT_ORIENT_DETECT && !input->is_table && !is_lines)
-        FTK_TRY(input__shape_refuse(&shape));
+    if (shape.orient != LOAD_INPUT_ORIENT_DETECT && !input->is_table)
+        FTK_TRY(input__shape_refuse(&shape, input__pending(input), &scratch));
     if (options->member != NULL || options->orient > LOAD_INPUT_ORIENT_RECORDS || input->is_table) {
         reshape->orient = input->is_table ? shape.orient : options->orient;
         reshape->offset = input->body_offset;

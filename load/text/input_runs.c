@@ -34,7 +34,7 @@ width_choose(const struct input_chunk *chunk)
         dialect->line_end != '\n' || dialect->separator == ' ' ||
         dialect->separator == dialect->quote || width < 2 || width > INPUT_RUN_CELLS_MAX / 2)
         return 0;
-    if (input->trailing > 0)
+    if (input->trailing > 0 || (input->doubts != 0 && input__verifies(chunk)))
         return 0;
     for (size_t i = 0; i < width; i++) {
         const struct input_field *field = input__field(&chunk->fields, columns[i]);
@@ -316,7 +316,7 @@ double_append(const struct input_chunk *chunk, struct input_field *field, struct
         return false;
     digits = input__numeral_digits(&numeral);
     if (FTK_UNLIKELY(digits >= INPUT_EXACT_MAX / 2) &&
-        (numeral.places == 0 || input__is_long_decimal(digits, (int)numeral.places)))
+        (numeral.places == 0 || input__may_round(digits, (int)numeral.places)))
         return false;
     if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
         const struct input_numeral copy = numeral;

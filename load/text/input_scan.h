@@ -87,16 +87,14 @@ enum {
 #define INPUT_EXACT_MAX (UINT64_C(1) << 53)          /* a double holds every integer up to it */
 #define INPUT_DIGITS_18 UINT64_C(100000000000000000) /* 17 digits identify any double */
 
-/* Whether a double may change the decimal digits / 10^places.  With 16 or 17 digits and more than
- * six places it counts as a printed double, because some programs print an inexact last digit. */
-static inline bool
-input__is_long_decimal(uint64_t digits, int places)
-{
-    enum { AMOUNT_PLACES_MAX = 6 };
+/* The same as input__may_round, for at least 2^52 digits (input_values.c). */
+bool input__long_may_round(uint64_t digits, int places);
 
-    if (digits < INPUT_EXACT_MAX / 2)
-        return false;
-    return digits >= INPUT_DIGITS_18 || (places > 0 && places <= AMOUNT_PLACES_MAX);
+/* False if the nearest double prints as the decimal digits / 10^places again. */
+static inline bool
+input__may_round(uint64_t digits, int places)
+{
+    return digits >= INPUT_EXACT_MAX / 2 && input__long_may_round(digits, places);
 }
 
 /* A number in its usual form, such as 12, -3 or 0.25: no plus, needless zero, group or exponent. */

@@ -28,7 +28,8 @@ struct sample {
     size_t line_count;
     struct ftk_text rule; /* under the header, or empty */
     bool tabs, quoted;
-    bool padded; /* the header or most rows have a run of blanks between words */
+    bool has_quoted_word; /* the header has one after a space */
+    bool padded;          /* the header or most rows have a run of blanks between words */
 };
 
 /* The result of splitting the sample. */
@@ -78,6 +79,8 @@ sample_take(struct sample *sample)
     if (sample->line_count == 1 && comment != NULL) /* a row, whose header is a comment */
         sample->lines[sample->line_count++] = sample->lines[0];
     sample->quoted = *sample->lines[0].bytes == input->dialect.quote;
+    sample->has_quoted_word = memmem(sample->lines[0].bytes, sample->lines[0].size,
+                                     (char[]){' ', input->dialect.quote}, 2) != NULL;
     sample->padded = is_padded(sample->lines[0]) || 2 * padded >= sample->line_count;
 }
 
@@ -215,6 +218,8 @@ words_are_cells(const struct sample *sample, const struct tally *tally)
 {
     bool row_names = tally->width == tally->header_width + 1;
 
+    if (sample->has_quoted_word && !sample->quoted) /* a row of another width is then refused */
+        return tally->header_width > 1;
     if (tally->width < 2 || (tally->width != tally->header_width && !row_names))
         return false;
     if (sample->quoted)

@@ -12,12 +12,10 @@
 #include "load/text/input_internal.h"
 
 enum {
-    PLACES = 0xffff, /* bit n: a number has n decimal places, modulo 16 */
+    PLACES = 0xffff, /* bit n: a number has n decimal places; bit 15 stands for more too */
     WHOLE = 1 << 0,
     ONE_ZERO = 1 << 16,      /* 2.0 */
     TRAILING_ZERO = 1 << 17, /* 2.50 */
-    TINY_EXPONENT = 1 << 18, /* 1.5e-07, as programs print it */
-    TINY_PLAIN = 1 << 19,    /* 0.00000015 */
     BARE_MARK = 1 << 20,     /* .5 */
     ZERO_MARK = 1 << 21,     /* 0.5 */
     GROUPED = 1 << 22,       /* 1,000 */
@@ -33,24 +31,14 @@ digits_skip(const char *at, const char *end)
     return at;
 }
 
-/* `at` is the "e" of a number whose digits start at `first`. */
-static uint32_t
-exponent_spelling(const char *first, const char *at, const char *end, char mark)
-{
-    bool normal =
-        *first != '0' && at[-1] != '0' && at[-1] != mark && (first + 1 == at || first[1] == mark);
-    bool tiny = *at == 'e' && end - at == 4 && at[1] == '-' && (at[2] != '0' || at[3] >= '5');
-
-    return normal && tiny ? TINY_EXPONENT : UNUSUAL;
-}
-
 /* One or more digits lie between the decimal mark and the end. */
 static inline uint32_t
 fraction_spelling(const char *point, const char *end)
 {
     size_t places = (size_t)(end - point) - 1;
 
-    return 1u << places % 16 | (end[-1] == '0') * (places == 1 ? ONE_ZERO : TRAILING_ZERO);
+    return 1u << (places < 15 ? places : 15) |
+           (end[-1] == '0') * (places == 1 ? ONE_ZERO : TRAILING_ZERO);
 }
 
 static uint32_t
@@ -68,15 +56,13 @@ number_spelling(struct ftk_text value, char mark)
         return spelling | WHOLE | (first > value.bytes && *first == '0' ? UNUSUAL : 0);
     point = at;
     at = *at == mark ? digits_skip(at + 1, end) : at;
-    if (at < end)
-        return exponent_spelling(first, at, end, mark);
+    if (at < end) /* programs print an exponent with a sign, and a code such as 12E3 has none */
+        return at[1] == '-' || at[1] == '+' ? 0 : UNUSUAL;
     if (at == point + 1)
         return UNUSUAL;
     spelling |= fraction_spelling(point, end);
-    if (point == first || *first == '0') {
+    if (point == first || *first == '0')
         spelling |= point == first ? BARE_MARK : ZERO_MARK;
-        spelling |= at - point > 5 && memcmp(point + 1, "0000", 4) == 0 ? TINY_PLAIN : 0;
-    }
     return spelling;
 }
 
@@ -171,9 +157,7 @@ numeral_spelling(const struct input_numeral *numeral)
 
     if (numeral->places == 0)
         return spelling | WHOLE | (numeral->negative & small) * UNUSUAL;
-    return spelling | fraction_spelling(point, point + 1 + numeral->places) | small * ZERO_MARK |
-           (memcmp(numeral->first + 2, "0000", 4) == 0 && small && numeral->places > 4 ? TINY_PLAIN
-                                                                                       : 0);
+    return spelling | fraction_spelling(point, point + 1 + numeral->places) | small * ZERO_MARK;
 }
 
 uint32_t
@@ -189,7 +173,7 @@ long_numeral_fits(struct input_numeral numeral, uint32_t readings)
     const uint64_t digits = input__numeral_digits(&numeral);
 
     if (numeral.places > 0)
-        return !input__is_long_decimal(digits, (int)numeral.places);
+        return !input__may_round(digits, (int)numeral.places);
     return digits <= ((readings & INPUT_AS_ANY_DOUBLE) != 0 ? INPUT_EXACT_MAX : INT64_MAX);
 }
 
@@ -214,8 +198,7 @@ numerals_observe(struct input_evidence *evidence, const struct ftk_text *values,
         }
         spelling = numeral_spelling(&numeral);
         if (FTK_UNLIKELY(numeral.whole + numeral.places > EXACT_DIGITS) &&
-            (!long_numeral_fits(numeral, evidence->readings) ||
-             (harmless != PLACES && numeral.places > 1)))
+            !long_numeral_fits(numeral, evidence->readings))
             break;
         if (mark != 0 && (spelling & harmless) == 0)
             break;
@@ -268,8 +251,8 @@ input__spelling_merge(struct input_evidence *to, const struct input_evidence *fr
 bool
 input__spellings_collide(const struct input_field *field)
 {
-    static const uint32_t conflicts[] = {UNUSUAL, ONE_ZERO | WHOLE, TINY_EXPONENT | TINY_PLAIN,
-                                         BARE_MARK | ZERO_MARK, GROUPED | UNGROUPED};
+    static const uint32_t conflicts[] = {UNUSUAL, ONE_ZERO | WHOLE, BARE_MARK | ZERO_MARK,
+                                         GROUPED | UNGROUPED};
     uint32_t spellings = field->evidence.spellings[field->style == FTK_DECIMAL_COMMA];
 
     if (field->type == KILN_BOOL || field->type == KILN_DATETIME)

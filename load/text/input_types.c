@@ -331,21 +331,15 @@ input__fields_describe(const struct load_input *input, struct input_columns *col
 
 /* ---- binding --------------------------------------------------------------------------------- */
 
-/* The field takes the declaration of the load's other files, and their readings if its own leave a
- * doubt.  Returns the type that they all give it, or 0. */
+/* The type that all files of the load give the field, or 0. */
 static kiln_type
-merged_adopt(const struct load_input *input, struct input_field *field)
+merged_type(const struct load_input *input, const struct input_field *field)
 {
     const struct input_column *merged = input_columns_find(
         input->target->merged, input__field_name(&input->fields, field), field->column);
     const bool applies = merged != NULL && !(field->nested && input_column_is_top(merged));
-    const kiln_type type = applies && !field->late ? input_column_type(merged) : 0;
 
-    if (type != 0 && type != KILN_ANY && type != KILN_TEXT &&
-        (field->evidence.readings & ~merged->excluded) != 0 &&
-        input__type_infer(input, field) == KILN_TEXT)
-        field->evidence.readings &= ~merged->excluded;
-    return type;
+    return applies && !field->late ? input_column_type(merged) : 0;
 }
 
 /* Whether a field that exists with another type than the inferred one suits the values. */
@@ -391,7 +385,7 @@ type_suits(const struct load_input *input, const struct input_field *field, kiln
 static struct input_column
 field_offer(const struct load_input *input, struct input_field *field, bool lists)
 {
-    const kiln_type merged = merged_adopt(input, field), own = input__type_infer(input, field);
+    const kiln_type merged = merged_type(input, field), own = input__type_infer(input, field);
     const enum ftk_decimal_style style = style_infer(input, field);
     struct input_column column = field_describe(input, field, lists);
 

@@ -71,6 +71,18 @@ input__quotient(uint64_t digits, size_t places)
     return places > 0 ? long_quotient(digits, places) : (double)digits;
 }
 
+/* The double prints as the decimal if they differ by less than half of the last place. */
+bool
+input__long_may_round(uint64_t digits, int places)
+{
+    if (digits >= INPUT_DIGITS_18 || places < 0 || places > INPUT_PLACES_MAX)
+        return true;
+    const double real = input__quotient(digits, (size_t)places), high = (double)(int64_t)digits;
+    const double low = (double)((int64_t)digits - (int64_t)high);
+
+    return fabs(fma(real, powers[places], -high) - low) >= 0.5;
+}
+
 /* The nearest double. */
 static double
 number_to_double(const struct ftk_decimal *number, struct ftk_text value,
@@ -109,7 +121,7 @@ double_would_round(const struct ftk_decimal *number)
 static inline bool
 is_long_decimal(const struct ftk_decimal *number)
 {
-    return input__is_long_decimal(number->digits, -number->exponent) && !number->whole;
+    return !number->whole && input__may_round(number->digits, -number->exponent);
 }
 
 /* A program may print a double with more digits than it needs.  Those are not lost. */
@@ -130,9 +142,14 @@ input__loses_digits(struct ftk_text value, enum ftk_decimal_style style)
         bare.digits /= 10;
     if (!number.truncated && !is_long_decimal(&bare))
         return false;
+    const double real = number_to_double(&number, value, style);
+
+    /* The shortest text of a power of two need not be the nearest of its length. */
+    if (bare.digits <= INPUT_EXACT_MAX && !number.truncated && frexp(fabs(real), &(int){0}) == 0.5)
+        return false;
     while (mantissa.size < value.size && (value.bytes[mantissa.size] | 0x20) != 'e')
         mantissa.size++;
-    return !ftk_decimal_is_double(mantissa, number_to_double(&number, value, style));
+    return !ftk_decimal_is_double(mantissa, real);
 }
 
 /* Whether to infer a double.  A JSON number follows the rules of kiln_json(3).  A cell that would
@@ -303,6 +320,8 @@ date_read(const struct input_dates *dates, const struct input_field *field, stru
     if (ftk_datetime_parse(value.bytes, value.size, field->order, microseconds_out) ||
         (field->declared && rounded_read(value, field->order, microseconds_out)))
         return true;
+    if (field->defined && !field->declared) /* the survey would have made it text */
+        return false;
     return dates->pattern == NULL && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number) &&
            number.whole && ftk_decimal_to_int(&number, 0, microseconds_out) &&
            (number.digits == 0 || number.digits > 366 * DAY_MICROSECONDS) &&

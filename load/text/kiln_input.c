@@ -25,7 +25,7 @@ foreign_refuse(struct ftk_text text)
         {"7z\xbc\xaf", "a 7-Zip archive; unpack it first"},
         {"%PDF-", "a PDF document, not CSV or JSON"},
         {"version https://git-lfs", "a Git LFS pointer; fetch the file with git lfs pull"},
-        {"PAR1\x15", "a Parquet file; name it instead of piping it"},
+        {"PAR1\x15", "a Parquet file, not CSV or JSON"},
         {"Obj\x01", "an Avro file; convert it to Parquet or JSON"},
         {"SQLite format 3", "an SQLite database; export a table as CSV or JSON"},
         {"<?xml", "XML, not CSV or JSON"},
@@ -54,30 +54,20 @@ load_input_plain_name_size(const char *name)
     return strlen(name);
 }
 
-bool
-input__has_extension(const struct load_input *input, const char *extension)
-{
-    const char *name = input->decoder.member.archive != NULL ? input->decoder.member.name
-                       : input->options.name != NULL         ? input->options.name
-                                                             : "";
-    const size_t size = load_input_plain_name_size(name), wanted = strlen(extension);
-
-    return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
-}
-
 static bool
 is_csv(const struct load_input *input)
 {
+    const struct load_input_options *options = &input->options;
+    const bool names_json = options->member != NULL || options->orient != LOAD_INPUT_ORIENT_DETECT;
     const char *at = input__pending(input).bytes;
 
-    if (input->options.several && input__pending(input).size == 0) /* a part without rows */
+    if (options->several && input__pending(input).size == 0) /* a part without rows */
         return false;
-    if (input->options.csv)
+    if (options->forces_csv)
         return true;
-    if (input->options.member != NULL || input->options.orient != LOAD_INPUT_ORIENT_DETECT ||
-        input__has_extension(input, ".json") || input__has_extension(input, ".jsonl") ||
-        input__has_extension(input, ".ndjson"))
-        return false;
+    /* Among several files, an option of one format does not force it on the others. */
+    if (!options->several && (options->csv || names_json))
+        return options->csv;
     at += strspn(at, " \t\r\n");
     if (input->source.given.fields != NULL) { /* a row without a header may start with a bracket */
         const size_t brackets = strspn(at, "[{ \t\r\n");

@@ -44,10 +44,11 @@ enum load_input_orient {
 
 /* All zero detects the format, and reads on the caller's thread.  The reader borrows the strings. */
 struct load_input_options {
-    bool csv;
+    bool csv;         /* among several files, only for those that do not start like JSON */
+    bool forces_csv;  /* for those too */
     bool several;     /* the load has other files, which may have the columns that `types` names */
     bool has_folders; /* so may its path */
-    const char *name; /* of the file, or NULL; it never chooses between two readings */
+    const char *name; /* of the file, or NULL; the text reader does not use it */
     const char *folders;             /* the path, for input_folders_source */
     struct kiln_arrow_reader *frame; /* for input_frame_source */
     /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
@@ -67,7 +68,7 @@ struct load_input_options {
     char quote;              /* 0: a double quote; LOAD_INPUT_NO_QUOTE: none */
     enum load_input_escape escape;
     enum load_input_orient orient;
-    bool no_header, keep_spaces, short_rows, long_rows;
+    bool no_header, keep_spaces, trim, short_rows, long_rows;
     bool row_names;   /* the header has no cell for the first column */
     bool raw_text;    /* the cells of a dump have no guards against formulas */
     bool fields_name; /* `fields` names the columns, whatever the first row has */

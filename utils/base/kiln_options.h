@@ -43,8 +43,7 @@ UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, change nothi
 UTILS_OPTION(DURABILITY, "durability", "LEVEL", "commit durability: full, os or lazy (full)")
 UTILS_OPTION(ENCODING, "encoding", "NAME", "input encoding, by its iconv name (UTF-8)")
 UTILS_OPTION(ERASE, "erase", NULL, "also erase deleted data from the files")
-UTILS_OPTION(ESCAPE, "escape", "STYLE",
-             "double, backslash or none (detected); postgres or mysql")
+UTILS_OPTION(ESCAPE, "escape", "STYLE", "double, backslash or none (detected); postgres or mysql")
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,
              "put ' before a text that a spreadsheet would run (the default)")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "estimate from a few pages instead of reading every leaf")
@@ -141,6 +140,7 @@ UTILS_OPTION(TLS_KEY, "tls-key", "FILE", "private key of the client certificate"
 UTILS_OPTION(TO, "to", "KEY", "only keys less than this one")
 UTILS_OPTION(TO_TIME, "to-time", "TIME", "stop at this time, such as 2027-01-31T12:30:00Z")
 UTILS_OPTION(TO_TXN, "to-txn", "N", "stop at this transaction")
+UTILS_OPTION(TRIM, "trim", NULL, "drop the spaces around cells")
 UTILS_OPTION(TYPE, "type", "LIST", "override inferred types, NAME:TYPE,...")
 UTILS_OPTION(TYPES, "types", NULL, "write NAME:TYPE in the header line")
 UTILS_OPTION(UNIQUE, "unique", NULL, "no two records may have the same values")

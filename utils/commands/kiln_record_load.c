@@ -106,7 +106,8 @@ options_hash(const struct utils_call *call)
         UTILS_CSV,    UTILS_FIELDS,  UTILS_SEPARATOR,   UTILS_ENCODING,   UTILS_TYPE,
         UTILS_NULL,   UTILS_DECIMAL, UTILS_DATE_FORMAT, UTILS_SKIP,       UTILS_NO_HEADER,
         UTILS_QUOTE,  UTILS_ESCAPE,  UTILS_KEEP_SPACES, UTILS_SHORT_ROWS, UTILS_LONG_ROWS,
-        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT,     UTILS_RAW_TEXT,   UTILS_ROW_NAMES};
+        UTILS_MEMBER, UTILS_ORIENT,  UTILS_COMMENT,     UTILS_RAW_TEXT,   UTILS_ROW_NAMES,
+        UTILS_TRIM};
     uint64_t hash = 0;
 
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
@@ -127,6 +128,7 @@ options_take(const struct utils_call *call, struct load_input_options *options)
                   utils_given(call, UTILS_COMMENT) || utils_given(call, UTILS_ROW_NAMES);
 
     *options = (struct load_input_options){.csv = utils_given(call, UTILS_CSV) || of_csv,
+                                           .forces_csv = utils_given(call, UTILS_CSV),
                                            .encoding = call->values[UTILS_ENCODING],
                                            .types = call->values[UTILS_TYPE],
                                            .nulls = call->values[UTILS_NULL],
@@ -137,6 +139,7 @@ options_take(const struct utils_call *call, struct load_input_options *options)
                                                         !utils_given(call, UTILS_FIELDS),
                                            .fields_name = utils_given(call, UTILS_NO_HEADER),
                                            .keep_spaces = utils_given(call, UTILS_KEEP_SPACES),
+                                           .trim = utils_given(call, UTILS_TRIM),
                                            .raw_text = utils_given(call, UTILS_RAW_TEXT),
                                            .row_names = utils_given(call, UTILS_ROW_NAMES),
                                            .short_rows = utils_given(call, UTILS_SHORT_ROWS),
@@ -170,7 +173,6 @@ request_take(const struct utils_call *call, struct load_request *request)
                                      .paths = call->arguments + 2,
                                      .path_count = call->argument_count - 2,
                                      .input = fileno(stdin),
-                                     .forces_csv = utils_given(call, UTILS_CSV),
                                      .batch = utils_given(call, UTILS_BATCH) ? call->batch : 0,
                                      .creates = path != NULL || utils_given(call, UTILS_CREATE),
                                      .replaces = utils_given(call, UTILS_REPLACE),

@@ -242,8 +242,12 @@ the_loader_and_the_library_agree_on_numbers(void)
         ftk_buffer_printf(&text, "%s\n%s\n", firsts[i % 3], line);
         loader = read_text(&text, (struct load_input_options){0});
         refused += library.status != FTK_OK;
-        /* Only the loader refuses an integer that a double would round. */
-        if (library.status == FTK_OK && strcmp(numbers[i / 3], "18446744073709551615") != 0)
+        /* Only the loader refuses a number that a double would round. */
+        const bool is_rounded = strcmp(numbers[i / 3], "18446744073709551615") == 0 ||
+                                strcmp(numbers[i / 3], "1.0000000000000001") == 0 ||
+                                (strcmp(numbers[i / 3], "9007199254740993.0") == 0 && i % 3 > 0);
+
+        if (library.status == FTK_OK && !is_rounded)
             CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],
                       line);
         else

@@ -196,13 +196,15 @@ blocks_give_the_cells_of_single_bytes(void)
     for (size_t round = 0; round < 60; round++) {
         struct load_input_options options = {.csv = true,
                                              .separator = ',',
+                                             .quote = '"',
+                                             .trim = true,
                                              .skip_given = true,
                                              .threads = 1 + round % 5,
                                              .chunk_bytes = 100 + below(1000)};
         struct input_result results[2];
 
         ftk_buffer_clear(&text);
-        ftk_buffer_printf(&text, "a, b, c\n"); /* so cells are trimmed */
+        ftk_buffer_printf(&text, "a, b, c\n");
         for (int row = 0; row < 200; row++)
             row_add(&text);
         text.size -= round % 2;

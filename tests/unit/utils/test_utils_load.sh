@@ -35,7 +35,7 @@ day() { printf '{"d":{"$datetime":"2024-%sZ"}}' "$@"; }
 two='{"item":"tea","n":1}{"item":"Köln","n":2}'
 for text in 'item,n\ntea,1\nKöln,2' 'item;n\r\ntea;1\r\nKöln;2\r\n' 'item\tn\rtea\t1\rKöln\t2\r' \
     'item | n\ntea | 1\nKöln | 2\n' 'sep=:\nitem:n\ntea:1\nKöln:2\n' '"item", "n"\n"tea", "1"\nKöln,2' \
-    '\n,\nitem,n\n\ntea,1\n  \n,\nKöln,2\n\n' 'item,n,\ntea,1,\nKöln,2\n' 'item,n\ntea,1,\nKöln,2,\n' \
+    '\n,\nitem,n\n\ntea,1\n  \n,\nKöln,2\n\n' 'item,n,\ntea,1,\nKöln,2\n' \
     'Stock list\nitem,n\ntea,1\nKöln,2\n' 'Stock;\n;\nitem;n\ntea;1\nKöln;2\n' \
     '\357\273\277item,n\ntea,1\nKöln,2' \
     '{"item":"tea","n":1}\r{"item":"K\\u00f6ln","n":2}' '[{"item":"tea","n":1},\n{"item":"Köln","n":2}]' \
@@ -51,7 +51,7 @@ gives 'Item,N\ntea,1\nKöln,2\n' "$two" --fields item,n
 says notes.txt 'skipped as a header'
 gives ',a,a,"b\r\nc"\n1,2,3,4\n' '{"column1":1,"a":2,"a_2":3,"b c":4}'
 gives 'a,b,,,,\nx,y,,,,\n\n,z,,,,\n' '{"a":"x","b":"y"}{"b":"z"}'
-gives 'a,b\n\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}'
+gives '\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}' --fields a,b
 gives 'Source,Bank\n\na,b,c\nx,y,z\n' '{"a":"x","b":"y","c":"z"}'
 says notes.txt '"Source,Bank" is skipped as a title'
 gives '1,x\n2,y\n' '{"column1":1,"column2":"x"}{"column1":2,"column2":"y"}' --no-header

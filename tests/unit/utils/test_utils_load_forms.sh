@@ -161,7 +161,8 @@ gives 'n  s\n1  a, b\n2  c, d\n' '{"n":1,"s":"a, b"}{"n":2,"s":"c, d"}' 'aligned
 gives 'Stock   list\nitem,n\ntea,1\nrice,2\n' "$two" 'skipped as a title'
 asks '#  s\n1  a\n2  b\n' '{"#":1,"s":"a"}{"#":2,"s":"b"}' '--comment none'
 asks '# of cups\n1\n2\n' '{"# of cups":1}{"# of cups":2}' '--comment none'
-gives 'x y\n1 2\n' '{"x":1,"y":2}' 'spaces separate'
+gives 'x y\n1 2.5\n' '{"x":1,"y":2.5}' 'spaces separate'
+asks 'x y\n1 2\n' '{"x":1,"y":2}' '--separator spaces'
 gives ' item | n\n------+---\n tea  | 1\n rice | 2\n' "$two" 'underlines'
 gives 'full name\nJo  Li\nAl Wu\nBo Yu\nEd Ma\n' \
     '{"full name":"Jo  Li"}{"full name":"Al Wu"}{"full name":"Bo Yu"}{"full name":"Ed Ma"}' 'one column'
@@ -178,7 +179,8 @@ counts 1502 --separator tab
 
 # ---- rows of the wrong width, empty rows, long names
 remedy 'Place,Oslo\nHeight,59\nh,t,w\n1,2,3\n4,5,6\n' '{"h":1,"t":2,"w":3}{"h":4,"t":5,"w":6}'
-remedy 'a,b\n1,2,3,4\n5\n6,7\n' '{"a":1,"b":2,"surplus":[3,4]}{"a":5}{"a":6,"b":7}'
+refused 'a,b\n1,2,3,4\n5\n6,7\n' 'correct the input'
+gives_with '{"a":1,"b":2,"surplus":[3,4]}{"a":5}{"a":6,"b":7}' '--short-rows --long-rows'
 for text in '1,tea,950,\n2,desk,1,250,\n3,cup,12,2\n' '2,desk,1,250,\n1,tea,950,\n' '2,desk,1,250,\n' \
     '1,tea,950,,\n2,desk,1,250,,\n' "$(printf '1,tea,950,\\n%.0s' {1..99})"'2,desk,1,250,\n'; do
     refused "id,item,amount,discount\n$text" 'quote any cell that contains the separator'
@@ -248,7 +250,7 @@ records_are "$two" '--skip 1'
 records_are "$two" '--skip 2 --fields item,n'
 gives 'a\n007\n' '{"a":"007"}' ''
 remedy 'a,b\n"1,5",x\n' '{"a":1.5,"b":"x"}'
-for cells in '1.1 1.10' '12E3 12000' '1 1.0' '.5 0.5' '0 -0' '1e-07 0.0000001' '+1.5 1.5' \
+for cells in '1.1 1.10' '12E3 12000' '1 1.0' '.5 0.5' '0 -0' '+1.5 1.5' \
     '1,000.5 1000.5' 'true TRUE' '2024-02-29 2024-02-29T00:00' \
     '2024-02-29T13:00+01:00 2024-02-29T14:00+02:00'; do
     remedy "it's: a, b\\tc\\n${cells% *}\\t\\n${cells#* }\\t\\n" \
@@ -264,11 +266,11 @@ gives 'a,b,c,d\n1.50,1.0,1,1e-07\n2.25,2.25,2.5,0.25\n' \
 gives 'a,b\nx, 1\nx ,2 \n ,3\n' '{"a":"x","b":1}{"a":"x ","b":2}{"a":" ","b":3}' ''
 gives 'a ,b,c\n x,y,z\n' '{"a":" x","b":"y","c":"z"}' ''
 gives 'a, b\nx, "y, z"\n' '{"a":"x","b":"y, z"}' ''
-gives 'a,b\nx, "y, z"\nv, w\n' '{"a":"x","b":"y, z"}{"a":"v","b":"w"}' ''
-gives 'a,b\nx, "y"\nv,w\n' '{"a":"x","b":" \"y\""}{"a":"v","b":"w"}' ''
+asks 'a,b\nx, "y, z"\nv, w\n' '{"a":"x","b":"y, z"}{"a":"v","b":"w"}' --trim
+asks 'a,b\nx, "y"\nv,w\n' '{"a":"x","b":" \"y\""}{"a":"v","b":"w"}' --keep-spaces
 gives 'x, y\n' '{"a":"x","b":"y"}' '' '--fields a,b'
 gives 'x,y\nx, y\n' '{"a":"x","b":"y"}{"a":"x","b":" y"}' '' '--fields a,b'
-gives 'a,b\n0.12345678901234567891,1.000000000000000056e-01\n' '{"a":"0.12345678901234567891","b":0.1}' "'b' has numbers"
+gives 'a,b\n0.12345678901234567891,1.000000000000000056e-01\n' '{"a":"0.12345678901234567891","b":0.1}' ''
 asks '{"a":0.50000000000000000001}' '{"a":0.5}' "--type 'a:double'"
 asks '' '{"a":"0.50000000000000000001"}' "--type 'a:text'"
 gives '{"a":0.100000000000000005551}' '{"a":0.1}' ''
@@ -300,9 +302,6 @@ for key in lines data Zeilen; do
     done
 done
 asks '{"id":7,"items":[{"a":1},{"a":2}]}' '{"id":7,"items":[{"a":1},{"a":2}]}' '--orient records'
-cp f one.jsonl
-run 0 record load none c one.jsonl --dry-run
-says out.txt 'records    1'
 gives '{"name":"x","home":{"town":"y"}}' '{"name":"x","home":{"town":"y"}}' ''
 gives '{"data":[{"a":1},{"a":2}]}\n{"b":1}' '{"data":[{"a":1},{"a":2}]}{"b":1}' ''
 gives '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' '{"by":{"$ref":"u","$id":{"$oid":"1f"}}}' ''

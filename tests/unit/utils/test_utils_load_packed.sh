@@ -81,7 +81,7 @@ done
 : >in.txt
 pzstd -q <a.csv >f
 loads f "$one"
-printf 'a\nx,y\n' | zstd >one.tsv.zst
+printf 'a\tb\nx\ty\n' | zstd >one.tsv.zst
 run 0 record load none c one.tsv.zst --dry-run
 says out.txt 'TSV, zstd'
 

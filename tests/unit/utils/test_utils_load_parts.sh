@@ -87,9 +87,9 @@ always '"column1":"a","2020":1,"2021":2 "column1":"b","2022":3,"2023":4'
 files 1.csv 'k,n\na,1\n' 2.csv 'Sales of May,\nk,n\nb,2\nc,3\n'
 always '"k":"a","n":1 "k":"b","n":2 "k":"c","n":3'
 
-# ---- the name of a file can cause a refusal, but no other table
+# ---- the name of a file does not count
 files a.txt 'x y\n1 2\n' a.csv 'x y\n1 2\n'
-gives '"x":1,"y":2' 'record load c in/a.txt'
+gives '"x":1,"y":2' 'record load c in/a.txt' 'record load c in/a.txt --separator spaces'
 gives '"x":1,"y":2' 'record load c in/a.csv' 'record load c in/a.csv --separator spaces'
 gives '"x y":"1 2"' 'record load c in/a.csv' 'record load c in/a.csv --separator tab'
 says err.txt 'spaces may separate the cells'

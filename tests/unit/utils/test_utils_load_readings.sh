@@ -1,0 +1,136 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# kiln record load: a reading depends on no sample, name, pipe or neighbour, and the options that a
+# refusal prints give the tables that it describes.
+# shellcheck disable=SC2016,SC2059
+set -u
+# shellcheck source=tests/unit/utils/utils_testing.sh
+. "$KILN_SRC/tests/unit/utils/utils_testing.sh"
+
+# summary OPTIONS -- load the file f, and print the number of its records and the last of them
+summary() {
+    printf 'record load c f %s\nrecord dump c\n' "$1" | "$kiln" shell --memory 2>notes.txt |
+        sed -En '1d; $s/^\{"\$id":([0-9]+),?/\1 {/p'
+}
+
+# rows N FORMAT -- print so many rows
+rows() {
+    local i
+    for ((i = 0; i < $1; i++)); do printf -- "$2"; done
+}
+
+# advises SUMMARY... -- f is refused, also under other names and from a pipe in batches.  The
+# message has a group of options for each summary, which gives it.  "-" is an option to pass over.
+advises() {
+    local flag='--(short-rows|long-rows|no-header|row-names|trim|keep-spaces)'
+    local valued="--(escape|member|orient|quote|separator|skip) ('[^']*'|\"'\"|[a-z0-9]+)"
+    local options name got
+    for name in f.csv f.tsv f.json f.jsonl; do
+        cp f "$name"
+        run 1 record load none c "$name" --dry-run
+    done
+    # shellcheck disable=SC2002
+    cat f | "$kiln" record load none c - --dry-run --batch 2 >out.txt 2>err.txt &&
+        fault "a pipe in batches is not refused: $(head -c 80 f)"
+    run 1 record load none c f --dry-run
+    mapfile -t options < <(grep -Eo -e "($flag|$valued)( ($flag|$valued))*" err.txt)
+    [ "${#options[@]}" = $# ] || fault "not $# groups of options: $(cat err.txt)"
+    for name in "${options[@]}"; do
+        got=$(summary "$name")
+        [ "${1-}" = - ] || [ "$got" = "${1-}" ] ||
+            fault "$(cat err.txt): $name gives $got, not ${1-}: $(cat notes.txt)"
+        shift
+    done
+}
+
+# clean SUMMARY -- f loads without a note
+clean() {
+    [ "$(summary '')" = "$1" ] || fault "$(head -c 80 f): $(summary ''), not $1: $(cat notes.txt)"
+    ! grep '^note' notes.txt || fault "$(head -c 80 f) gets a note"
+}
+
+# ---- a row beyond the first ones contradicts their layout
+{ echo Report; rows 150 'remark\n'; printf 'a;b\n1;2\n'; } >f
+advises '152 {"Report":"1;2"}' '1 {"a":1,"b":2}'
+{ echo Report,,; rows 150 'remark,,\n'; printf 'a,b,c\n1,2,3\n'; } >f
+advises '152 {"Report":"1","column2":"2","column3":"3"}' '1 {"a":1,"b":2,"c":3}'
+{ echo 'a, b, n'; rows 150 'x, y, 1\n'; echo 'x, y,2'; rows 20 'x, y, 3\n'; } >f
+advises '171 {"a":"x","b":"y","n":3}' '171 {"a":"x"," b":" y"," n":3}'
+{ echo 'n,b'; rows 150 '1, y\n'; echo '2, "z"'; } >f
+advises '151 {"n":2,"b":"z"}' '151 {"n":2,"b":" \"z\""}'
+{ printf 'n\tb\n'; rows 150 '1\ty\n'; printf '2\t"z\n3\tw"\n'; rows 50 '4\ty\n'; } >f
+advises '201 {"n":4,"b":"y"}' '202 {"n":4,"b":"y"}'
+printf 'a, b, n\nx,y,1\nx,y, 2\n' >f
+clean '2 {"a":"x","b":"y","n":2}'
+printf 'n,d\n1,2024-01-31\n2,2024-01-31\n3,0\n' >f
+# shellcheck disable=SC2002
+{ head -n 3 f; rows 9000 '2,2024-01-31\n'; tail -n 1 f; } |
+    "$kiln" record load none c - --dry-run --batch 2 >out.txt 2>err.txt
+says err.txt 'cannot hold "0"'
+
+# ---- a first row of words
+printf 'name,town\nAnn,Oslo\nBob,Rome\n' >f
+clean '2 {"name":"Bob","town":"Rome"}'
+{ echo Ann,Oslo; rows 150 'Bob,Rome\n'; echo Eve,Oslo; rows 50 'Bob,Rome\n'; } >f
+advises '201 {"Ann":"Bob","Oslo":"Rome"}' '202 {"column1":"Bob","column2":"Rome"}'
+printf 'Ann,Oslo\nBob,Rome\nAnn,Oslo\n' >f
+advises '1 {"Ann":"Bob","Oslo":"Rome"}' '3 {"column1":"Ann","column2":"Oslo"}'
+for cell in 007 13:05 ann@example.org https://example.org; do
+    printf 'Ann,%s\nBob,x\n' "$cell" >f
+    advises - '2 {"column1":"Bob","column2":"x"}'
+done
+
+printf 'ab,c\n1,2,\n3,4,\n' >f # the header may have lost a separator
+advises '2 {"ab":3,"c":4}' '2 {"column1":3,"ab":4}'
+
+# ---- quotes
+printf "n,s\n1,'a, b'\n" >f
+advises "1 {\"n\":1,\"s\":\"a, b\"}"
+printf "n,s\n1,'it's, b'\n" >f
+advises "1 {\"n\":1,\"s\":\"it's, b\"}"
+printf "n,s\n1,'a'\n" >f
+advises '1 {"n":1,"s":"a"}' "1 {\"n\":1,\"s\":\"'a'\"}"
+printf 'n,p,s\n1,2,x\n2,3"Boots, brown"\n' >f
+advises '2 {"n":2,"p":"3\"Boots","s":" brown\""}'
+printf 'n,p,s\n1,12" pipe,3"\n' >f
+clean '1 {"n":1,"p":"12\" pipe","s":"3\""}'
+printf 'n kind "s"\n1 x "a, b"\n' >f
+[ "$(summary '')" = '1 {"n":1,"kind":"x","s":"a, b"}' ] || fault "spaces: $(cat notes.txt)"
+
+# ---- no option makes one table of several, or repairs a row
+for text in 'a,b,c\n1,2,3\na,b\n4,5\n' 'a,b\n1,2\na,b,c\n3,4,5\n' 'a,b,c\n1,2,3\n\nx,y\n4,5\n' \
+    'a,b,c\n1,2,x\n3,y\n'; do
+    printf "$text" >f
+    advises
+    says err.txt split
+done
+
+# ---- a table in JSON
+{ printf '{"text":"'; head -c 9000000 /dev/zero | tr '\0' x; echo '","rows":[{"a":1}]}'; } >f
+run 1 record load none c f --dry-run
+says err.txt "--member 'rows'"
+echo '{"nodes":[{"a":1}],"links":[{"b":1},{"b":2}],"more":{"rest":[[3]]}}' >f
+advises - '2 {"b":2}'
+says err.txt "other tables: 'nodes', 'more.rest'"
+[ "$(summary '--member more.rest')" = '1 {"column1":3}' ] || fault "more.rest: $(cat notes.txt)"
+{ printf '{'; seq -f '"k%g":{"a":1},' 300; echo '"z":{"key":2}}'; } >f
+[ "$(summary '--orient index')" = '301 {"_key":"z","key":2}' ] || fault "key: $(cat notes.txt)"
+
+# ---- the decimal mark of another file
+printf 'n,x\n1,"1,234"\n' >one.csv
+printf 'n,x\n2,"1,234.5"\n' >two.csv
+run 1 record load none c one.csv two.csv --dry-run
+says err.txt '--decimal point'
+run 0 record load none c one.csv two.csv --dry-run --decimal point
+
+# ---- printed doubles are clean, and other long decimals are not rounded
+printf 'x\n2.0\n3.8080000000000003\n0.30000000000000004\n1.5e+300\n5.684341886080802e-14\n' >f
+clean '5 {"x":5.6843418860808015e-14}'
+for number in 0.30000000000000005 9.000000000000003 1234567890.1234568 1.2345678901234569e-30; do
+    { echo n,x; rows 40 '1,0.5\n'; echo "2,$number"; rows 40 '3,0.5\n'; } >f
+    [ "$(summary '')" = '81 {"n":3,"x":"0.5"}' ] || fault "$number is rounded"
+    echo "{\"x\":$number}" >f
+    run 1 record load none c f --dry-run
+done
+
+exit $((faults > 0))
