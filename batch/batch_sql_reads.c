@@ -18,6 +18,7 @@
 #include "batch/schema_fill.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
+#include "internal/kiln_foreign.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
@@ -316,6 +317,39 @@ selection_narrow(struct selection *selection)
     return &selection->values[selection->count++];
 }
 
+/* SQL names a boolean or an instant only for a column whose values keep their types. */
+static bool
+keeps_types(const struct selection *selection, kiln_field field)
+{
+    for (const kiln_term *term = selection->terms; term < selection->terms + selection->term_count;
+         term++) {
+        if (term->path.count != 1 || term->path.fields[0] != field || term->op == KILN_OP_EXISTS)
+            continue;
+        const uint32_t size = term->op == KILN_OP_IN ? selection->values[term->parameter].size : 1;
+        const kiln_datum *list = selection->lists[term->parameter];
+
+        for (uint32_t i = 0; i < size; i++)
+            if (list[i].type == KILN_BOOL || list[i].type == KILN_DATETIME)
+                return true;
+    }
+    return false;
+}
+
+/* Compare and sort the columns as the client's own query will (kiln_foreign.h). */
+static void
+selection_show(const struct selection *selection, kiln_query *query)
+{
+    for (uint32_t t = 0; t < selection->term_count; t++) {
+        const kiln_term *term = &selection->terms[t];
+
+        if (term->path.count == 1 && term->op != KILN_OP_MATCH &&
+            !keeps_types(selection, term->path.fields[0]))
+            kiln_query_show(query, term->path.fields[0]);
+    }
+    for (uint32_t i = 0; i < selection->first.count; i++)
+        kiln_query_show(query, selection->first.keys[i]);
+}
+
 /* ---- SQLREAD ---- */
 
 /* A filter that names ids or values of the partition key locks those, and any other the
@@ -439,6 +473,7 @@ records_take(struct scan *scan)
     ftk_status rc;
 
     FTK_TRY(kiln_query_new(step->txn, &options, &query));
+    selection_show(selection, query);
     FTK_TRY(kiln_query_start(query, step->txn, &args));
     while ((rc = kiln_query_next(query, step->txn, ROWS_AT_ONCE, &rows)) == FTK_OK)
         for (uint32_t i = 0; i < rows.count; i++)

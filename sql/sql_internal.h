@@ -89,12 +89,9 @@ struct sql_column {
     bool unique;          /* it is the only part of a unique index */
     bool in_unique;       /* it is any part of one */
     bool in_index;        /* it is a part of any index */
-    bool leads_index;     /* it is the first part of one */
     uint8_t lacks;        /* see kiln_column_info; 0: it is not widened */
     bool is_marked;       /* its declaration has that set, as in sql/schema/sql_marks.h */
     bool keeps_types;     /* it has SQL_ANY_MARK */
-    bool knows_foreign;   /* the next is known; see sql/read/sql_foreign.h */
-    bool has_foreign;     /* some row has such a value */
     bool lacks_far_times; /* see sql/read/sql_shown_times.h */
     struct {
         bool is_known;
@@ -163,8 +160,8 @@ struct sql_object {
     enum sql_object_type type;
     uint64_t order; /* of creation */
     const char *name, *table, *text;
-    bool is_strict; /* a view or a trigger in kiln's dialect; see sql_quotes.h.  A table that has
-                       never had a foreign value; see sql/read/sql_foreign.h */
+    bool is_strict; /* a view or a trigger in kiln's dialect; see sql_quotes.h.  A table that is
+                       marked; see sql/read/sql_foreign.h */
 };
 
 struct sql_items {
@@ -916,6 +913,8 @@ bool sql_has_file_defaults(const kiln_sql *sql);
 
 /* Runs `change` atomically in a writer, as a statement of its own. */
 kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context);
+/* Changes the dictionary if an object has been stored, and its stamp is still `stamp_before`. */
+kiln_status sql_dictionary_touch(kiln_sql *sql, uint64_t stamp_before);
 /* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
 kiln_status sql_name_check(kiln_sql *sql, const char *name);
 /* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */

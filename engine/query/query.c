@@ -106,6 +106,7 @@ kiln_query_free(kiln_query *query)
     query_arena_release(&query->compiled);
     query_arena_release(&query->run);
     query_arena_release(&query->scratch);
+    query_arena_release(&query->twins);
     ftk_buffer_release(&query->after);
     ftk_buffer_release(&query->position);
     ftk_buffer_release(&query->key);
@@ -192,6 +193,7 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
 
     run_end(query);
     ftk_buffer_clear(&query->folded);
+    query->twin_status = FTK_OK;
     query_arena_reset(&query->run);
     FTK_TRY(args_read(args, &known));
     FTK_TRY(query_bind(query, &known, explains));

@@ -533,6 +533,8 @@ key_visit(struct kiln_query *query, const struct query_index *index, struct ftk_
             to, size, value.type != 0, value.type != 0 ? value.type : part->type};
         to += size;
     }
+    ftk_put_le64(query->id, id);
+    query_cells_show(query);
     return entry_visit(query, id);
 }
 
@@ -819,6 +821,8 @@ query_access_step(struct kiln_query *query)
         query->source_done = plan->lost = true;
     if (FTK_UNLIKELY(query->folded.failed))
         rc = ftk_buffer_status(&query->folded);
+    if (FTK_UNLIKELY(query->twin_status != FTK_OK))
+        rc = query->twin_status;
 out:
     return rc;
 }

@@ -5,6 +5,7 @@
  * The query retains the dictionary of its last start.  A run keeps that one even if the transaction
  * moves on to another, and then only checks that what it uses still exists.
  */
+#include "engine/query/query_foreign.h"
 #include "engine/query/query_mirror.h"
 #include "engine/query/query_nan.h"
 #include "ftk/mem.h"
@@ -115,6 +116,7 @@ dictionary_adopt(struct kiln_query *query)
         query->index_count += helps;
         query->partial_count += helps && index->index->test_count > 0;
     }
+    rc = query_foreign_parts_mark(query);
 out:
     return rc;
 }

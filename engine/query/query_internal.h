@@ -38,6 +38,8 @@ struct query_slot {
     bool whole;           /* one of them needs more than an outline */
     bool hides_nan;       /* query_nan.h */
     uint32_t next_hiding; /* the next such slot; 0: none */
+    bool is_shown;        /* query_foreign.h */
+    uint32_t next_shown;  /* the next such slot; 0: none */
 };
 
 struct query_cell {
@@ -110,6 +112,7 @@ struct query_index {
     uint32_t slots[KILN_INDEX_PARTS_MAX]; /* by part; 0: the query does not use the part */
     struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
     uint32_t nan_parts;                   /* query_nan_parts */
+    uint32_t foreign_parts;               /* those with a shown slot, unless the table is marked */
     uint64_t traits_epoch;                /* query->epoch when they were read */
     uint64_t flush_epoch;                 /* and when its buffered changes were applied */
     uint64_t mirror_epoch;                /* and when its field was last proven to be a mirror */
@@ -167,6 +170,7 @@ struct kiln_query {
     uint32_t *roots; /* by top-level field: its slot, or 0 */
     uint32_t root_count;
     uint32_t first_hiding; /* of the slots with `hides_nan`; 0: there is none */
+    uint32_t first_shown;  /* likewise for `is_shown` */
     uint32_t roots_needed; /* the rest of a record is skipped after this many distinct fields */
     struct query_cond *conds;
     uint32_t cond_count, parameter_count;
@@ -185,6 +189,7 @@ struct kiln_query {
     struct query_index *indexes;
     uint32_t index_count;
     uint32_t partial_count, excluded_count; /* query_partial.h; the excluded follow index_count */
+    bool may_have_foreign;                  /* an index may, in a shown slot (query_foreign.h) */
     struct query_cursor records;
 
     /* The transaction of the current or last call. */
@@ -228,6 +233,8 @@ struct kiln_query {
     struct ftk_span body;
     struct kiln_record large; /* holds one that does not lie in a leaf */
     bool names_large;         /* the query needed much of the last such record */
+    struct query_arena twins; /* the texts that stand for its foreign values */
+    ftk_status twin_status;   /* a failure to make one is reported after each step */
 };
 
 /* Is it the id, or a mirror of that (engine/query/query_mirror.h)? */

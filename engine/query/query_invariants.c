@@ -5,7 +5,7 @@
  * The numbers are those of the README.  Nothing here depends on the contents of a page, so damaged
  * data cannot fail a check.
  */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_foreign.h"
 #include "ftk/invariant.h"
 
 /* ---- the compiled query ---------------------------------------------------------------------- */
@@ -79,6 +79,10 @@ range_check(const struct kiln_query *query, const struct query_range *range)
     FTK_ASSERT((range->span_count == 1) == (range->single == (1u << range->fixed) - 1));
     FTK_ASSERT((range->exact & ~range->used) == 0);
     FTK_ASSERT((range->nans & (~index->nan_parts | ((1u << parts) - 1))) == 0);
+    FTK_ASSERT((range->foreign & ~index->foreign_parts) == 0);
+    for (uint32_t part = 0; part < range->fixed; part++)
+        FTK_ASSERT((range->foreign >> part & 1) == 0 ||
+                   !query_cond_may_find_twin(range->conds[part]));
     for (uint32_t part = 0; part < parts; part++)
         FTK_ASSERT(index->slots[part] != 0);
 }
@@ -108,8 +112,8 @@ static bool
 key_is_ordered(const struct query_range *range, const struct query_column *key)
 {
     const struct query_index *index = range->index;
-    const uint32_t unordered =
-        range->nans | index->traits.repeated | (index->traits.truncated & ~range->single);
+    const uint32_t unordered = range->nans | range->foreign | index->traits.repeated |
+                               (index->traits.truncated & ~range->single);
 
     for (uint32_t part = 0; part < index->index->part_count; part++)
         if (query_part_serves(index, part, key->slot, key->collation) &&

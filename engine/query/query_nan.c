@@ -7,8 +7,6 @@
 #include "engine/records/search/index_range.h"
 #include "internal/kiln_frontend.h"
 
-enum { LATER_SEEKS_MAX = 64 };
-
 static void
 slot_mark(struct kiln_query *query, uint32_t number)
 {
@@ -84,12 +82,12 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
-/* The same for a part after the first free one, with a seek for each value of the earlier parts.
- * If those are many, their ties are few enough to sort. */
-static ftk_status
-later_find(struct kiln_query *query, struct query_index *index, uint32_t part,
-           const struct query_span *span, uint32_t *seeks_left, bool *found_out)
+ftk_status
+query_later_find(struct kiln_query *query, struct query_later *later, const struct query_span *span,
+                 bool *found_out)
 {
+    struct query_index *index = later->index;
+    const uint32_t part = later->part;
     kiln_slice entry;
     kiln_key key;
     ftk_status rc;
@@ -106,11 +104,11 @@ later_find(struct kiln_query *query, struct query_index *index, uint32_t part,
         const size_t size =
             query_parts_measure(index->index, part, (struct ftk_span){entry.data, entry.size});
 
-        if ((*found_out = size == 0 || *seeks_left == 0))
+        if ((*found_out = size == 0 || later->seeks_left == 0))
             break;
-        --*seeks_left;
+        later->seeks_left--;
         index_key_set(&key, entry.data, size);
-        FTK_TRY(query_nan_find(query, index, part, (struct ftk_span){key.data, size}, found_out));
+        FTK_TRY(later->find(query, index, part, (struct ftk_span){key.data, size}, found_out));
         while (key.size > 0 && key.data[key.size - 1] == UINT8_MAX)
             key.size--;
         if (key.size == 0)
@@ -129,7 +127,7 @@ query_nan_range_search(struct kiln_query *query, const struct query_range *range
     const uint32_t later = suspects & ~((2u << range->fixed) - 1);
     const uint32_t sought =
         (suspects & (range->missing | 1u << range->fixed)) | (query->order.count > 1 ? later : 0);
-    uint32_t seeks_left = LATER_SEEKS_MAX;
+    struct query_later search = {query_nan_find, range->index, 0, QUERY_LATER_SEEKS_MAX};
     ftk_status rc = FTK_OK;
 
     *parts_out = later & ~sought;
@@ -147,8 +145,9 @@ query_nan_range_search(struct kiln_query *query, const struct query_range *range
             bool found = true;
 
             FTK_ASSERT(size <= span->fixed_bytes && (size > 0 || part == 0 || part > range->fixed));
+            search.part = part;
             FTK_TRY(part > range->fixed
-                        ? later_find(query, range->index, part, span, &seeks_left, &found)
+                        ? query_later_find(query, &search, span, &found)
                         : query_nan_find(query, range->index, part,
                                          (struct ftk_span){span->start.bytes, size}, &found));
             *parts_out |= (uint32_t)found << part;

@@ -21,6 +21,21 @@ uint32_t query_nan_parts(const struct kiln_query *query, const struct query_inde
 /* May the part be a NaN in an entry that begins with `prefix`, which has all earlier parts? */
 ftk_status query_nan_find(struct kiln_query *query, struct query_index *index, uint32_t part,
                           struct ftk_span prefix, bool *found_out);
+
+enum { QUERY_LATER_SEEKS_MAX = 64 };
+
+/* A search of a part after the first free one, with a seek for each value of the earlier parts. */
+struct query_later {
+    ftk_status (*find)(struct kiln_query *query, struct query_index *index, uint32_t part,
+                       struct ftk_span prefix, bool *found_out); /* as query_nan_find */
+    struct query_index *index;
+    uint32_t part;
+    uint32_t seeks_left;
+};
+/* *found_out is also true if those values are too many.  Then their ties are few enough to sort. */
+ftk_status query_later_find(struct kiln_query *query, struct query_later *later,
+                            const struct query_span *span, bool *found_out);
+
 /* The missing and unfixed parts of a range that may have a NaN.  Without spans, it assumes that a
  * seek would find none. */
 ftk_status query_nan_range_search(struct kiln_query *query, const struct query_range *range,

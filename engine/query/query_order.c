@@ -36,7 +36,8 @@ keys_match(const struct kiln_query *query, const struct query_range *range, uint
            struct match *match)
 {
     const struct query_index *index = range->index;
-    uint32_t unordered = index->traits.repeated | index->traits.truncated | range->nans;
+    uint32_t unordered =
+        index->traits.repeated | index->traits.truncated | range->nans | range->foreign;
     uint32_t part = 0;
     bool directed = false;
 

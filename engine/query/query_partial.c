@@ -75,6 +75,18 @@ follows_from_ranks(const struct clause *clause, const struct query_cond *cond)
                                                value_of_rank(cond->type, cond->high)));
 }
 
+/* May a twin satisfy the condition, although the index lacks its record (query_foreign.h)? */
+static bool
+may_miss_twin(const struct clause *clause, const struct query_cond *cond)
+{
+    const struct kiln_query *query = clause->query;
+
+    if (!query->may_have_foreign || !query->slots[cond->slot].is_shown)
+        return false;
+    return query_cond_may_find_twin(cond) &&
+           !follows(clause, cond, KILN_OP_GE, (kiln_datum){.type = KILN_BOOL});
+}
+
 static bool
 follows_from_comparison(const struct clause *clause, const struct query_cond *cond)
 {
@@ -86,6 +98,8 @@ follows_from_comparison(const struct clause *clause, const struct query_cond *co
         return false;
     if (cond->test == TEST_TYPICAL)
         return true;
+    if (may_miss_twin(clause, cond))
+        return false;
     if (cond->test == TEST_INSIDE || cond->test == TEST_OUTSIDE)
         return follows_from_ranks(clause, cond);
     for (uint32_t i = 0; i < cond->count; i++) {

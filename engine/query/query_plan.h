@@ -62,13 +62,15 @@ struct query_range {
     struct query_range *next; /* among the candidates */
     struct query_span *spans; /* in the order of the index; NULL when planning without values */
     uint32_t span_count;
-    uint32_t fixed;   /* leading parts that have one value in each span */
-    uint32_t single;  /* the parts, as bits, that have the same value in all spans */
-    uint32_t missing; /* those of them that have no value */
-    uint32_t nans;    /* the parts whose entries a NaN may put out of order (query_nan.h) */
-    uint32_t bounds;  /* conditions on the part after the fixed ones */
-    bool narrowed;    /* it is not the whole index */
-    bool once;        /* no record has two entries in it */
+    uint32_t fixed;    /* leading parts that have one value in each span */
+    uint32_t single;   /* the parts, as bits, that have the same value in all spans */
+    uint32_t missing;  /* those of them that have no value */
+    uint32_t nans;     /* the parts whose entries a NaN may put out of order (query_nan.h) */
+    uint32_t foreign;  /* the parts that have a foreign value in it (query_foreign.h) */
+    uint32_t bounds;   /* conditions on the part after the fixed ones */
+    bool narrowed;     /* it is not the whole index */
+    bool once;         /* no record has two entries in it */
+    bool was_searched; /* for foreign values, so it holds only for this run */
     uint64_t used, exact;
     double entries;                                       /* an estimate */
     struct ftk_span points[KILN_INDEX_PARTS_MAX];         /* of the single parts, as in a key */

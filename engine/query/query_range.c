@@ -25,9 +25,10 @@ struct builder {
     const struct query_atoms *atoms;
     struct query_range *range;
     const struct dict_index *index;
-    uint32_t nans; /* the parts that a missing field must not fix, because they have a NaN */
-    bool typical;  /* there are no values */
-    bool cut;      /* a text of the current atom is too long for a key */
+    uint32_t nans;  /* the parts that a missing field must not fix, because they have a NaN */
+    bool typical;   /* there are no values */
+    bool has_bound; /* a comparison bounds the part after the fixed ones */
+    bool cut;       /* a text of the current atom is too long for a key */
     /* The bounds of the next part.  The first byte stands for the fixed parts: 0 for their key, and
      * 1 for the least key above all that begin with it. */
     kiln_key start, end;
@@ -43,6 +44,13 @@ static bool
 is_repeated(const struct builder *builder, uint32_t part)
 {
     return (builder->range->index->traits.repeated >> part & 1) != 0;
+}
+
+/* Would the part miss records that satisfy the condition, because it has foreign values? */
+static bool
+misses_twins(const struct builder *builder, uint32_t part, const struct query_cond *cond)
+{
+    return (builder->range->foreign >> part & 1) != 0 && query_cond_may_find_twin(cond);
 }
 
 /* ---- values as key parts --------------------------------------------------------------------- */
@@ -242,6 +250,8 @@ parts_fix(struct builder *builder, const struct query_atom *lead)
             part == 0 && lead != NULL ? lead : points_find(builder, part);
         uint32_t count = atom != NULL ? point_count(atom->cond) : 0;
 
+        if (atom != NULL && misses_twins(builder, part, atom->cond))
+            break;
         if (atom == NULL && missing_fix(builder))
             continue;
         if (count == 0 ||
@@ -356,6 +366,9 @@ part_bound(struct builder *builder)
             continue;
         if (first != NULL && !second_round && !share_occurrence(builder, first, atom))
             continue;
+        if (misses_twins(builder, part, cond))
+            continue;
+        builder->has_bound |= query_cond_may_find_twin(cond);
         first = first != NULL ? first : atom;
         atom_narrow(builder, cond);
         atom_use(builder, atom, part);
@@ -425,13 +438,19 @@ out:
     return rc;
 }
 
-/* `nans` is that of the builder.  The range is built again if a missing part has a NaN. */
+/* Parts that an earlier attempt has found to have such values. */
+struct strays {
+    uint32_t nans, foreign;
+};
+
+/* The range is built again if it relies on a part that has such a value. */
 static ftk_status
 range_build(struct kiln_query *query, struct query_index *index, const struct query_atoms *atoms,
-            const struct query_atom *lead, uint32_t nans, struct query_range **range_out)
+            const struct query_atom *lead, struct strays strays, struct query_range **range_out)
 {
     struct query_range *range;
     struct builder builder;
+    uint32_t found;
     ftk_status rc;
 
     FTK_TRY(query_index_prepare(query, index));
@@ -440,12 +459,14 @@ range_build(struct kiln_query *query, struct query_index *index, const struct qu
     *range_out = range;
     range->index = index;
     range->span_count = 1;
+    range->foreign = strays.foreign;
+    range->was_searched = strays.foreign != 0;
     builder.query = query;
     builder.atoms = atoms;
     builder.range = range;
     builder.index = index->index;
-    builder.nans = nans;
-    builder.typical = builder.cut = false;
+    builder.nans = strays.nans;
+    builder.typical = builder.cut = builder.has_bound = false;
     index_key_set(&builder.start, "\0", 1);
     index_key_set(&builder.end, "\1", 1);
     parts_fix(&builder, lead);
@@ -457,11 +478,20 @@ range_build(struct kiln_query *query, struct query_index *index, const struct qu
         (index->traits.repeated & ~range->single & ((1u << index->index->part_count) - 1)) == 0;
     if (!builder.typical)
         FTK_TRY(spans_make(&builder));
+    if (FTK_UNLIKELY(index->foreign_parts != 0)) {
+        FTK_TRY(query_foreign_range_search(query, range, builder.has_bound, &found));
+        strays.foreign |= found;
+        if (found != 0) {
+            rc = range_build(query, index, atoms, lead, strays, range_out);
+            goto out;
+        }
+    }
     if (FTK_LIKELY(index->nan_parts == 0))
         goto out;
     FTK_TRY(query_nan_range_search(query, range, &range->nans));
     if ((range->nans & range->missing) != 0) {
-        rc = range_build(query, index, atoms, lead, nans | range->nans, range_out);
+        strays.nans |= range->nans;
+        rc = range_build(query, index, atoms, lead, strays, range_out);
     } else if (range->bounds > 0 && (range->nans >> range->fixed & 1) != 0) {
         range->exact = fixed_exact;
         range->nans &= ~(1u << range->fixed); /* the filter drops those records */
@@ -475,7 +505,7 @@ query_range_build(struct kiln_query *query, struct query_index *index,
                   const struct query_atoms *atoms, const struct query_atom *lead,
                   struct query_range **range_out)
 {
-    return range_build(query, index, atoms, lead, 0, range_out);
+    return range_build(query, index, atoms, lead, (struct strays){0}, range_out);
 }
 
 ftk_status

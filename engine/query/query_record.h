@@ -8,7 +8,7 @@
 #ifndef ENGINE_QUERY_RECORD_H
 #define ENGINE_QUERY_RECORD_H
 
-#include "engine/query/query_internal.h"
+#include "engine/query/query_foreign.h"
 
 #define QUERY_SIGN (UINT64_C(1) << 63)
 #define QUERY_RANK_DOUBLE_MIN UINT64_C(0x000fffffffffffff) /* minus infinity */
@@ -168,6 +168,21 @@ query_nans_hide(struct kiln_query *query)
     }
 }
 
+/* Replace the foreign values in the shown cells by their twins. */
+FTK_INLINE void
+query_cells_show(struct kiln_query *query)
+{
+    for (uint32_t slot = query->first_shown; slot != 0; slot = query->slots[slot].next_shown) {
+        const uint32_t type = query->cells[slot].type;
+
+        if (FTK_UNLIKELY(type == KILN_BOOL || type >= KILN_DATETIME) &&
+            query->cells[slot].count > 0) {
+            query_twins_make(query);
+            return;
+        }
+    }
+}
+
 /* Make a body the current record, and fill the cells.  False: it is malformed. */
 FTK_INLINE bool
 query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
@@ -201,6 +216,7 @@ query_record_split(struct kiln_query *query, const uint8_t *at, size_t size)
         at += item.size;
     }
     query_nans_hide(query);
+    query_cells_show(query);
     return true;
 }
 

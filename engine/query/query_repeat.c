@@ -7,13 +7,14 @@
  * - A value is null, or too long for a key.
  * - The plan relies on traits of the index that have changed.
  * - The index may have a NaN that the query hides (query_nan.h).
+ * - The index may have a foreign value that matters (query_foreign.h).
  * - The index is not unique, and the last search was long or had another limit.
  *
  * The integer key of a unique index often is the record's id, as in the tables of SQL.  So a run
  * *guesses*: it reads that record first, and builds a key only if the record has another value.
  * After some misses it rarely guesses.
  */
-#include "engine/query/query_internal.h"
+#include "engine/query/query_foreign.h"
 
 enum { GUESSES_MISSED_MAX = 4 };
 
@@ -62,6 +63,8 @@ query_repeat_keep(struct kiln_query *query, bool unique)
     if (range->fixed == 0 || range->bounds > 0 || range->index->nan_parts != 0 ||
         plan->id_low != 1 || plan->id_high != UINT64_MAX)
         return;
+    if (range->was_searched)
+        return;
     for (uint32_t part = 0; part < range->fixed; part++)
         if (range->conds[part]->op != KILN_OP_EQ)
             return;
@@ -83,6 +86,9 @@ run_is_alike(const struct kiln_query *query)
     for (uint32_t part = 0; part < repeat->range.fixed; part++) {
         uint32_t test = repeat->range.conds[part]->test;
         if (test != TEST_INSIDE && test != TEST_TEXT && test != TEST_VALUES)
+            return false;
+        if ((repeat->range.index->foreign_parts >> part & 1) != 0 &&
+            query_cond_may_find_twin(repeat->range.conds[part]))
             return false;
     }
     return query->after.size == 0 && query->mirror == repeat->mirror &&

@@ -12,6 +12,7 @@
 #include <math.h>
 
 #include "sql/parse/sql_index_use.h"
+#include "sql/read/sql_foreign.h"
 #include "sql/read/sql_inspect.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
@@ -374,6 +375,9 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, struct sql_inspecti
             SQL_TRY(sql_no_memory(binding.sql));
         if ((condition->folded && plan->ops[i] == KILN_OP_EQ) || (inspection.ignored >> i & 1) != 0)
             plan->ops[i] = SQL_ALWAYS;
+        if (!condition->exact && (plan->ops[i] == KILN_OP_EQ || plan->ops[i] == KILN_OP_IN))
+            SQL_TRY(sql_foreign_numbers_add(&binding, plan->table, condition->column, &plan->ops[i],
+                                            value));
         /* Invariant 5: SQLite checks each condition that a run ignores or widens. */
         SQL_TRY(SQL_CHECK(plan->table->sql, !condition->exact || (plan->ops[i] != SQL_ALWAYS &&
                                                                   plan->ops[i] < SQL_OR_DIGITS)));

@@ -27,6 +27,7 @@ enum { PROBE_ROWS = 2 }; /* a driver that wants one row may read one ahead */
 
 struct operand {
     int parameter; /* -1: a literal */
+    int column;    /* that a condition compares it with */
     kiln_type type;
     kiln_datum literal;
 };
@@ -69,7 +70,7 @@ is_scalar(const struct sql_table *table, int column)
 
 /* Returns the number of a scalar column, or -1. */
 static int
-column_match(struct sql_table *table, const struct sql_node *value, bool compared)
+column_match(const struct sql_table *table, const struct sql_node *value, bool compared)
 {
     char name[SQL_NAME_BYTES];
     const int column = value->kind == TREE_COLUMN && sql_token_name(value->name, name)
@@ -78,8 +79,6 @@ column_match(struct sql_table *table, const struct sql_node *value, bool compare
 
     if (column < 0 || !is_scalar(table, column) ||
         (compared && table->columns[column].collation != NULL))
-        return -1;
-    if (compared && sql_foreign_may_exist(table, column, NULL))
         return -1;
     return column;
 }
@@ -105,7 +104,7 @@ operand_match(struct sql_direct *direct, const struct sql_node *value, kiln_type
 static bool
 aggregates_match(struct sql_direct *direct, const struct sql_node *results, kiln_column *columns)
 {
-    struct sql_table *table = direct->vtab.table;
+    const struct sql_table *table = direct->vtab.table;
     const uint32_t width = direct->options.column_count;
     uint32_t i = 0;
 
@@ -142,7 +141,7 @@ aggregates_match(struct sql_direct *direct, const struct sql_node *results, kiln
 static bool
 columns_match(struct sql_direct *direct, const struct sql_node *results, kiln_column *columns)
 {
-    struct sql_table *table = direct->vtab.table;
+    const struct sql_table *table = direct->vtab.table;
     const uint32_t width = direct->options.column_count;
     uint32_t count = 0;
 
@@ -169,7 +168,7 @@ columns_match(struct sql_direct *direct, const struct sql_node *results, kiln_co
 static bool
 conditions_match(struct sql_direct *direct, const struct sql_node *all)
 {
-    struct sql_table *table = direct->vtab.table;
+    const struct sql_table *table = direct->vtab.table;
     uint32_t count = direct->options.where_count;
 
     for (const struct sql_node *at = NULL; (at = sql_conjunct_next(all, at)) != NULL;) {
@@ -185,6 +184,7 @@ conditions_match(struct sql_direct *direct, const struct sql_node *all)
                                              .parameter = direct->operand_count};
         if (!operand_match(direct, at->last, sql_type_of(table, column)))
             return false;
+        direct->operands[direct->operand_count - 1].column = column;
     }
     direct->condition_count = direct->operand_count;
     direct->terms[count] = (kiln_term){.op = KILN_OP_AND, .operands = count};
@@ -306,6 +306,23 @@ sql_direct_is_stale(const struct sql_direct *direct)
     return sql_table_find(direct->vtab.sql, direct->vtab.table->name) != direct->vtab.table;
 }
 
+/* No compared column is inferred, so each shows the twins of its foreign values. */
+static bool
+query_compile(struct sql_direct *direct)
+{
+    const kiln_query_options *options = &direct->options;
+
+    if (kiln_query_new(direct->vtab.sql->txn, options, &direct->query) != KILN_OK)
+        return false;
+    for (uint32_t i = 0; i < options->where_count; i++)
+        if (direct->terms[i].path.count == 1)
+            kiln_query_show(direct->query, direct->terms[i].path.fields[0]);
+    for (uint32_t i = 0; i < options->order_count; i++)
+        if (direct->order[i].path.count == 1)
+            kiln_query_show(direct->query, direct->order[i].path.fields[0]);
+    return true;
+}
+
 /* Do kiln and SQLite compare the value with those of a column in the same way?  The text of an
  * instant becomes that instant. */
 static bool
@@ -343,6 +360,9 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
             values[args.value_count] = *value;
             if (!is_comparable(operand->type, &values[args.value_count++]))
                 return false;
+            if (operand->type == SQL_TEXTUAL &&
+                sql_foreign_may_spell(direct->vtab.table, operand->column, value, NULL))
+                return false;
         } else if (value->type == KILN_INT && value->integer >= (i == direct->condition_count)) {
             *(i == direct->condition_count ? &args.limit : &args.offset) = (uint64_t)value->integer;
         } else {
@@ -351,9 +371,7 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
     }
     if (sql->has_temp_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
-    bool ready = !sql_direct_is_stale(direct) &&
-                 (direct->query != NULL ||
-                  kiln_query_new(sql->txn, &direct->options, &direct->query) == KILN_OK);
+    bool ready = !sql_direct_is_stale(direct) && (direct->query != NULL || query_compile(direct));
     if (ready)
         kiln_query_expect(direct->query, args.limit + args.offset);
     if (!ready || kiln_query_start(direct->query, sql->txn, &args) != KILN_OK) {

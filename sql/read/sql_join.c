@@ -85,10 +85,16 @@ sql_join_validate(struct sql_plan *plan)
 static bool
 needs_loose_keys(const struct sql_plan *plan)
 {
-    for (uint32_t i = 0; i < plan->choice.condition_count; i++)
-        if (sql_condition_is_key(&plan->choice.conditions[i]) &&
-            (plan->ops[i] == SQL_ALWAYS || plan->ops[i] >= SQL_OR_DIGITS))
+    for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
+        const struct sql_condition *condition = &plan->choice.conditions[i];
+
+        if (!sql_condition_is_key(condition))
+            continue;
+        if (plan->ops[i] == SQL_ALWAYS || plan->ops[i] >= SQL_OR_DIGITS)
             return true;
+        if (plan->ops[i] == KILN_OP_IN && condition->hint == 0) /* sql_foreign_numbers_add */
+            return true;
+    }
     return false;
 }
 
@@ -279,7 +285,8 @@ values_compare(struct sql_plan *plan)
     }
     for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
         const struct sql_condition *condition = &plan->choice.conditions[i];
-        const bool has_list = condition->relation == SQL_IN || condition->hint != 0;
+        const bool has_list = condition->relation == SQL_IN || condition->hint != 0 ||
+                              plan->values[i].type == KILN_DATUM_LIST;
 
         if (plan->runs == 2 && !has_list && !sql_condition_is_key(condition)) {
             plan->fixed |= 1u << i;

@@ -113,9 +113,6 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
         return condition->column != SQL_ROWID;
     if (type == SQL_INFERRED && constraint->op != SQLITE_INDEX_CONSTRAINT_EQ)
         return false;
-    if (constraint->op != SQLITE_INDEX_CONSTRAINT_MATCH &&
-        sql_foreign_may_exist(offer->table, condition->column, offer->info))
-        return false;
     if (sql_type_has_texts(type))
         return texts_constraint_fits(offer, number, condition);
     if (type == KILN_DATETIME && !offer->table->sql->owns_sqlite)
@@ -221,8 +218,7 @@ hint_take(struct sql_offer *offer, int number)
         return;
     const struct sql_column *column = &offer->table->columns[constraint->iColumn];
 
-    if (sql_column_stores_json(column) ||
-        sql_foreign_may_exist(offer->table, constraint->iColumn, offer->info))
+    if (sql_column_stores_json(column))
         return;
     offer->literals[choice->condition_count] = NULL;
     offer->constraints[choice->condition_count] = number;
@@ -285,6 +281,26 @@ propagation_check(const struct sql_offer *offer, int number)
     return KILN_OK;
 }
 
+/* Is it a text that equals only texts of the column?  `literal` may be NULL. */
+static bool
+is_plain_text(const struct sql_table *table, int column, sqlite3_value *literal)
+{
+    kiln_datum text;
+
+    if (literal == NULL || sqlite3_value_type(literal) != SQLITE_TEXT)
+        return false;
+    return sql_datum_of_value(literal, &text) && !sql_foreign_may_spell(table, column, &text, NULL);
+}
+
+/* A unique index admits both a foreign value and its twin. */
+static bool
+is_unique(const struct sql_table *table, int column)
+{
+    if (column == SQL_ROWID)
+        return true;
+    return table->columns[column].unique && !sql_foreign_may_equal(table, column, NULL);
+}
+
 kiln_status
 sql_offer_conditions(struct sql_offer *offer)
 {
@@ -328,7 +344,7 @@ sql_offer_conditions(struct sql_offer *offer)
         kiln_type type = sql_type_of(offer->table, condition->column);
         condition->exact = (type != KILN_TEXT && type < SQL_UNTYPED) ||
                            !sql_relation_has_value(condition->relation) ||
-                           (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
+                           is_plain_text(offer->table, condition->column, *literal);
         condition->exact &=
             !condition->folded &&
             !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
@@ -380,8 +396,7 @@ sql_offer_conditions(struct sql_offer *offer)
         const bool has_one_value =
             condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->hint == 0;
 
-        if (has_one_value && condition->exact &&
-            (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
+        if (has_one_value && condition->exact && is_unique(offer->table, condition->column))
             info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
     }
     return KILN_OK;

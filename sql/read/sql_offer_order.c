@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_offer_order.c -- decides whether kiln provides an order or a grouping, and how. */
-#include "sql/read/sql_foreign.h"
 #include "sql/read/sql_null_tests.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_shown_times.h"
@@ -88,8 +87,7 @@ order_choose(struct sql_offer *offer)
             if (column->transform == 0 || sql_column_is_json(column) || !offer->is_plain_order)
                 return;
         }
-        if (may_sort_otherwise(offer->table, choice->order[i]) ||
-            sql_foreign_may_exist(offer->table, choice->order[i], info))
+        if (may_sort_otherwise(offer->table, choice->order[i]))
             return;
     }
     choice->order_count = i;

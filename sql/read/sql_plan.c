@@ -2,6 +2,7 @@
 /* sql/read/sql_plan.c -- keeps the choices of xBestIndex as plans, and compiles their queries. */
 #include <stdlib.h>
 
+#include "sql/read/sql_foreign.h"
 #include "sql/read/sql_offer.h"
 
 enum { IDLE_PLANS_MAX = 32, OUTGROWN_FACTOR = 8 };
@@ -43,6 +44,19 @@ sql_rows_expected(const struct sql_choice *choice, uint64_t wanted)
     return choice->limit != 0 ? choice->limit : SQL_ORDERED_ROWS;
 }
 
+/* That includes the conditions which this run omits, because a hash join compares their columns. */
+static void
+columns_show(const struct sql_plan *plan, kiln_query *query)
+{
+    const struct sql_choice *choice = &plan->choice;
+
+    for (uint32_t i = 0; i < choice->condition_count; i++)
+        if (choice->conditions[i].relation != SQLITE_INDEX_CONSTRAINT_MATCH)
+            sql_foreign_show(plan->table, choice->conditions[i].column, query);
+    for (uint32_t i = 0; i < choice->order_count; i++)
+        sql_foreign_show(plan->table, choice->order[i], query);
+}
+
 static kiln_status
 query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out)
 {
@@ -81,7 +95,11 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
         options.order_count = sql_update_order(table, order);
     if ((choice->flags & SQL_PLAN_SORTS) != 0 && purpose == SQL_FOR_ROWS)
         options.flags |= KILN_QUERY_PAGED; /* the next portion begins at the position */
-    return sql_kiln(table->sql, kiln_query_new(table->sql->txn, &options, query_out));
+    const kiln_status rc = kiln_query_new(table->sql->txn, &options, query_out);
+
+    if (rc == KILN_OK)
+        columns_show(plan, *query_out);
+    return sql_kiln(table->sql, rc);
 }
 
 kiln_status

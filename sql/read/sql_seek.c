@@ -2,8 +2,6 @@
 /* sql/read/sql_seek.c -- see sql/read/sql_seek.h. */
 #include "sql/read/sql_seek.h"
 
-#include "sql/read/sql_foreign.h"
-
 #define SEEK_PREFIX "kiln$key_seek_"
 
 /* A hint's digit is twice the place of its column, plus SEEK_DOWN. */
@@ -21,14 +19,9 @@ op_descends(int op)
 bool
 sql_seek_takes(const struct sql_source *source, const struct sql_column *column)
 {
-    if (column == NULL || column->collation != NULL || column->path_count == 0)
-        return false;
-    if (sql_column_is_json(column) || sql_conversion_of(column) != SQL_CONVERTS_NOTHING)
-        return false;
-    const int number = (int)(column - source->table->columns);
-
-    return sql_type_of(source->table, number) != SQL_INFERRED &&
-           !sql_foreign_may_exist(source->table, number, NULL);
+    return column != NULL && column->collation == NULL && column->path_count > 0 &&
+           !sql_column_is_json(column) && sql_conversion_of(column) == SQL_CONVERTS_NOTHING &&
+           sql_type_of(source->table, (int)(column - source->table->columns)) != SQL_INFERRED;
 }
 
 char *

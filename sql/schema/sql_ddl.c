@@ -9,6 +9,7 @@
 #include "internal/kiln_rules.h"
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
+#include "sql/read/sql_foreign.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_temp_objects.h"
 
@@ -215,7 +216,7 @@ table_define(struct sql_table *table)
                                                     .name = table->name,
                                                     .table = table->name,
                                                     .text = "",
-                                                    .is_strict = true}));
+                                                    .is_strict = sql_foreign_may_mark(sql)}));
     rc = sql_declaration_put(sql, table->name, table->declaration, table->flexible);
 out:
     return rc;
@@ -481,8 +482,8 @@ exempt_change(const struct ddl *ddl)
 
 /* Other sessions reload their tables only when the dictionary changes, which a view or a
  * declaration is not part of.  So a container is defined and dropped. */
-static kiln_status
-dictionary_touch(kiln_sql *sql, uint64_t stamp_before)
+kiln_status
+sql_dictionary_touch(kiln_sql *sql, uint64_t stamp_before)
 {
     kiln_container container;
     uint64_t stamp;
@@ -520,7 +521,7 @@ ddl_run(void *context)
     SQL_TRY(rc);
     if (ddl->action == CREATE_TABLE || ddl->action == ALTER_TABLE || ddl->action == CREATE_OBJECT)
         SQL_TRY(sql_expiry_check(sql));
-    SQL_TRY(dictionary_touch(sql, stamp));
+    SQL_TRY(sql_dictionary_touch(sql, stamp));
     sql->stamp_known = false; /* a declaration may have changed after the last sync */
     rc = sql_refresh(sql);
 out:

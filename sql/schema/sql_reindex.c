@@ -82,6 +82,9 @@ keys_compute(void *context)
     kiln_status rc;
 
     SQL_TRY(sql_refresh(sql));
+    const uint64_t stamp = sql->stamp;
+
+    sql->redefined = false;
     for (size_t i = 0; i < sql->table_count; i++) {
         struct sql_table *table = sql->tables[i];
         if (request->container != 0 && table->container != request->container)
@@ -95,6 +98,8 @@ keys_compute(void *context)
     for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */
         if (request->container == 0 || sql->tables[i]->container == request->container)
             SQL_TRY(sql_indexes_visit(sql, sql->tables[i], index_restrict, request));
+    if (request->writes)
+        rc = sql_dictionary_touch(sql, stamp);
 out:
     return rc;
 }

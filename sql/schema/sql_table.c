@@ -439,7 +439,7 @@ out:
 }
 
 static void
-part_note(struct sql_table *table, const kiln_index_part *part, bool is_first)
+part_note(struct sql_table *table, const kiln_index_part *part)
 {
     uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
 
@@ -452,7 +452,6 @@ part_note(struct sql_table *table, const kiln_index_part *part, bool is_first)
             memcmp(column->path, part->path, part->path_count * sizeof(*part->path)) != 0)
             continue;
         column->in_index = true;
-        column->leads_index |= is_first;
         if (transform == 0)
             continue;
         while (at + 1 < SQL_TRANSFORMS_MAX && column->indexed[at] != 0 &&
@@ -472,7 +471,7 @@ index_note(void *context, const kiln_index_info *index)
         index->state != KILN_INDEX_READY)
         return 0;
     for (uint32_t p = 0; p < index->part_count; p++)
-        part_note(table, &index->parts[p], p == 0);
+        part_note(table, &index->parts[p]);
     if ((index->flags & KILN_UNIQUE) == 0)
         return 0;
     table->has_unique = true;

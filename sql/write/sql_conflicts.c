@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/write/sql_conflicts.c -- duplicate unique keys: OR IGNORE, OR REPLACE and upserts. */
-#include "sql/sql_write_internal.h"
+#include "sql/write/sql_twin_keys.h"
 
 struct conflict {
     bool exists;
@@ -61,7 +61,11 @@ conflict_find(struct sql_row *row, uint64_t ignored, struct conflict *conflict_o
     rc = kiln_record_find_unique(sql->txn, container, 0, ignored, row->record, &conflict_out->id);
     conflict_out->exists = rc == KILN_OK;
     conflict_out->of_rowid = false;
-    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+    if (rc != KILN_NOTFOUND)
+        return sql_kiln(sql, rc);
+    rc = sql_twin_key_find(row->table, NULL, row->record, ignored, &conflict_out->id);
+    conflict_out->exists = conflict_out->id != 0;
+    return rc;
 }
 
 /* The record that has the row's key in one index; 0: none.  kiln names only one conflict, so any
@@ -82,7 +86,9 @@ conflict_in(struct sql_row *row, const struct sql_unique *unique, struct conflic
     }
     if (*id_out != 0 && keys_equal(row, unique, known->record))
         return KILN_OK;
-    *id_out = 0;
+    SQL_TRY(sql_twin_key_find(row->table, unique, row->record, row->old_id, id_out));
+    if (*id_out != 0)
+        goto out;
     kiln_record_clear(sql->row);
     for (uint32_t p = 0; p < unique->count; p++) {
         if (kiln_record_find(row->record, row->table->columns[unique->columns[p]].path[0], 0,
@@ -154,6 +160,17 @@ conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_u
                          unique != NULL && unique->primary ? SQLITE_CONSTRAINT_PRIMARYKEY
                                                            : SQLITE_CONSTRAINT_UNIQUE,
                          0, "%s", sql->message);
+}
+
+kiln_status
+sql_twin_conflicts_refuse(struct sql_row *row)
+{
+    struct conflict conflict = {.exists = true};
+    kiln_status rc = KILN_OK;
+
+    if (row->checks_unique)
+        rc = sql_twin_key_find(row->table, NULL, row->record, row->old_id, &conflict.id);
+    return rc == KILN_OK && conflict.id != 0 ? conflict_fail(row, &conflict, NULL) : rc;
 }
 
 kiln_status

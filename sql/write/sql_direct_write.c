@@ -72,9 +72,7 @@ conditions_match(struct sql_write *write, const struct sql_node *all)
             return false;
         const int column = sql_plain_column(write->table, at->first);
 
-        if (column < 0 || write->table->columns[column].collation != NULL)
-            return false;
-        if (sql_foreign_may_exist(write->table, column, NULL) ||
+        if (column < 0 || write->table->columns[column].collation != NULL ||
             !sql_term_add(write, column, is_list ? at->last->first : at->last, &write->conditions))
             return false;
     }
@@ -299,8 +297,14 @@ key_read(const struct sql_write *write, struct sql_row *row)
             return FOUND;
     }
     kiln_record_clear(row->old);
-    for (uint32_t p = 0; p < key->count && rc == KILN_OK; p++)
+    for (uint32_t p = 0; p < key->count && rc == KILN_OK; p++) {
+        const kiln_datum value = sql_datum_of_item(&items[key->columns[p]]);
+
+        if (sql_foreign_may_equal(table, key->columns[p], &value) ||
+            sql_foreign_may_spell(table, key->columns[p], &value, NULL))
+            return UNDECIDED;
         rc = sql_item_append(row->old, &items[key->columns[p]]);
+    }
     if (rc != KILN_OK)
         return UNDECIDED;
     rc = kiln_record_find_unique(txn, table->container, key->index, 0, row->old, &row->old_id);

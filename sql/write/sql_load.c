@@ -13,6 +13,7 @@
 #include "sql/read/sql_record_column.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_write_internal.h"
+#include "sql/write/sql_twin_keys.h"
 
 enum { STATEMENTS_KEPT = 64, CELLS_KNOWN = 2048, NUMBER_BYTES_MAX = 40 };
 
@@ -616,6 +617,18 @@ checks_hold(const struct sql_load *load, const kiln_record *row, int64_t key)
     return holds;
 }
 
+/* True also after an error, or if the rules must be loaded again. */
+static bool
+may_conflict(const struct sql_table *table, const kiln_record *row)
+{
+    uint64_t id;
+
+    if (table->rules == NULL ||
+        kiln_record_find_unique(table->sql->txn, table->container, 0, 0, row, &id) != KILN_NOTFOUND)
+        return true;
+    return sql_twin_key_find(table, NULL, row, 0, &id) != KILN_OK || id != 0;
+}
+
 static kiln_status
 load_row(struct sql_load *load, const kiln_record *record, uint64_t *id_inout, bool replaces)
 {
@@ -631,9 +644,7 @@ load_row(struct sql_load *load, const kiln_record *record, uint64_t *id_inout, b
     SQL_TRY(row_build(load, &row, &key));
     if (row == NULL || !sql_key_is_id(key) || (load->has_checks && !checks_hold(load, row, key)))
         return row_run(load, id_inout, replaces);
-    if (load->checks_unique)
-        rc = kiln_record_find_unique(sql->txn, container, 0, 0, row, &(uint64_t){0});
-    if (load->checks_unique && rc != KILN_NOTFOUND)
+    if (load->checks_unique && may_conflict(load->table, row))
         return row_run(load, id_inout, replaces);
     const bool was_exempt = kiln_txn_exempt(sql->txn, true);
     rc = kiln_record_add(sql->txn, container, row, &(uint64_t){(uint64_t)key});

@@ -9,6 +9,7 @@
 #include "kiln_feed.h"
 #include "sql/read/sql_record_column.h"
 #include "sql/sql_write_internal.h"
+#include "sql/write/sql_twin_keys.h"
 
 enum { POLL_RECORDS = 1024 };
 
@@ -229,8 +230,8 @@ row_store(struct sql_row *row)
 {
     kiln_status rc = sql_row_validate(row);
 
-    if (rc == KILN_OK && !row->skipped && seeks_conflicts(row))
-        rc = sql_conflicts_resolve(row);
+    if (rc == KILN_OK && !row->skipped)
+        rc = seeks_conflicts(row) ? sql_conflicts_resolve(row) : sql_twin_conflicts_refuse(row);
     if (rc != KILN_OK || row->skipped)
         return rc;
     if (row->source != NULL && row->id != 0) /* the program has chosen its id */

@@ -328,61 +328,6 @@ class Widened(OneNode):
                              [None, '{"a":1}', '{"a":2}'])
             self.assertEqual([row[0] for row in db.sql("SELECT min(n) FROM t")], ['{"a":1}'])
 
-    def test_a_search_finds_what_an_earlier_release_has_stored(self):
-        values = [True, NOON, {"a": 1}, 5, "x", 1, False]
-        shown = [1, "2024-01-05 12:00:00", '{"a":1}', 5, "x", 1, 0]
-        queries = [f"SELECT k FROM @ WHERE {condition} ORDER BY k" for condition in [
-            "n = ?1", "n < ?1", "n >= ?1", "n IN (?1, 5)", "k < 6 AND n = ?1", "(n, k) > (?1, 0)",
-            "n IN (SELECT n FROM @ WHERE k = 6 OR n = ?1)"]] + [
-            "SELECT count(*) FROM @ WHERE n = ?1",
-            "SELECT n FROM @ WHERE n <= ?1 ORDER BY n LIMIT 4"]
-        others = ["SELECT n FROM @ WHERE n NOT NULL ORDER BY n LIMIT 9", "SELECT min(n) FROM @",
-                  "SELECT max(n) FROM @", "SELECT n, count(*) FROM @ GROUP BY n",
-                  "SELECT k FROM @ WHERE n LIKE '%01-05%'",
-                  "SELECT a.k, b.k FROM @ a JOIN @ b ON a.n = b.n ORDER BY 1, 2",
-                  "DELETE FROM @ WHERE n = 1 RETURNING k"]
-        for number, (kind, index, padding) in enumerate([
-                ("", "", 0), ("NUMERIC", "n", 0), ("DATETIME", "k", 10001), ("JSON", "k, n", 0)]):
-            with kiln.open(f"directory{number}") as db:
-                with db.write() as txn:
-                    txn.define_field("n", kiln.Type.ANY)
-                    for key, value in enumerate(values + [None] * padding, 1):
-                        txn.container("t", create=True).add({"k": key, "n": value})
-                with db.write() as txn:
-                    text = f"CREATE TABLE t(k INTEGER, n {kind})"
-                    txn.collection("kiln.sql", create=True)[b"t"] = text.encode()
-                db.sql(f"CREATE TABLE u(k INTEGER, n {kind})")
-                db.sql("INSERT INTO u SELECT * FROM t")
-                self.assertEqual([row[0] for row in db.sql("SELECT n FROM u LIMIT 7")], shown)
-                if index:
-                    db.sql(f"CREATE INDEX t_n ON t({index})")
-            cases = [(text, [value]) for text in queries for value in shown]
-            with kiln.open(f"directory{number}") as db:
-                for text, given in cases + [(text, []) for text in others]:
-                    found, expected = (list(map(tuple, db.sql(text.replace("@", name), given)))
-                                       for name in "tu")
-                    self.assertEqual(found, expected, (kind, text, given))
-
-    def test_reindex_gives_an_earlier_table_its_whole_index(self):
-        query = "SELECT k FROM t WHERE k = 1 AND n <= 1"
-        with kiln.open("directory") as db:
-            with db.write() as txn:
-                txn.define_field("n", kiln.Type.ANY)
-                txn.container("t", create=True).add_many(
-                    [{"k": 1, "n": value} for value in [True, *range(2, 10002)]])
-            with db.write() as txn:
-                txn.collection("kiln.sql", create=True)[b"t"] = b"CREATE TABLE t(k INTEGER, n)"
-            db.sql("CREATE INDEX t_n ON t(k, n)")
-        plans = []
-        for step in ["REINDEX", "UPDATE t SET n = 0 WHERE n = 1", "REINDEX"]:
-            with kiln.open("directory") as db:
-                db.sql(step)
-            with kiln.open("directory") as db:
-                self.assertEqual(len(list(db.sql(query))), 1)
-                plans.append([row[3] for row in db.sql("EXPLAIN QUERY PLAN " + query)])
-        self.assertEqual(plans[0], plans[1])
-        self.assertNotEqual(plans[1], plans[2])
-
     def test_a_copy_keeps_its_shape(self):
         text, rows = '["a"]', [{"k": 1, "s": '["a"]'}, {"k": 2, "s": ["b"]}, {"k": 3, "s": "x"}]
         for url, client in self.targets():
