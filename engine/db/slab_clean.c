@@ -12,6 +12,7 @@
 enum {
     STEP_NS = 16 * SLAB_PIECE_NS,
     OPEN_NS = STEP_NS / 2, /* is earned for the tail that the last close has sealed */
+    LAG_NS = 8 * STEP_NS,  /* with so much credit left, a step waits for its slabs */
     SPARING_TIMES = 4,     /* a replay on a full disk does so much more for its credit */
     BLIND_LEAVES = 8,      /* are swept for a victim whose labels do not lead to its values */
     FILL_WANTED = 680,     /* in thousandths, as are the next three */
@@ -30,6 +31,7 @@ struct step {
     struct slab_cleaning *cleaning;
     bool spares; /* a replay on a full disk */
     bool is_held_back;
+    bool may_defer;
     uint32_t threshold; /* 0: the slabs are full enough */
     uint64_t cost_ns;
     struct slab_cell victim;
@@ -53,6 +55,50 @@ threshold_of(const struct step *step)
     const uint32_t threshold = THRESHOLD_MIN + (wanted - fill) * THRESHOLD_SLOPE;
 
     return threshold < THRESHOLD_MAX ? threshold : THRESHOLD_MAX;
+}
+
+/* ---- deferring ------------------------------------------------------------------------------- */
+
+static bool
+is_being_read(const kiln_txn *txn, uint64_t page)
+{
+    return (atomic_load_explicit(cache_state(txn->fast, page), memory_order_relaxed) &
+            CACHE_STATE_MASK) == CACHE_READING;
+}
+
+/* Start to read a slab if it is absent.  The step then ends, and a later one finds it cached. */
+static void
+slab_request(const struct step *step, uint64_t page)
+{
+    if (!step->may_defer || page >= step->txn->fast->pages_max)
+        return;
+    cache_prefetch(step->txn->cache, &page, 1, CACHE_SCAN);
+    if (is_being_read(step->txn, page))
+        step->cleaning->awaited = page;
+}
+
+static bool
+is_deferred(const struct step *step)
+{
+    return step->cleaning->awaited != 0;
+}
+
+/* Request the slabs of the leaf's values that are to move. */
+static void
+values_request(const struct step *step)
+{
+    struct slab_value value;
+    struct node_entry entry;
+
+    for (uint32_t pos = 0; pos < node_count(step->leaf.page); pos++) {
+        if (step->fills[pos] >= step->threshold)
+            continue;
+        node_entry(step->leaf, pos, &entry);
+        if (slab_locate(step->txn->db, entry.value, &value) != FTK_OK)
+            continue;
+        for (uint32_t i = 0; i < value.count; i++)
+            slab_request(step, page_ref_id(value.pieces[i].slab));
+    }
 }
 
 /* ---- one value ------------------------------------------------------------------------------- */
@@ -238,7 +284,10 @@ leaf_clean(struct step *step, struct tree *tree, bool widens)
         FTK_TRY(value_weigh(step, entry.value, &step->fills[pos]));
     }
     step->threshold = threshold_of(step); /* the census may have grown */
-    for (uint32_t pos = 0; pos < node_count(step->leaf.page); pos++)
+    /* The sweep does not return to a leaf. */
+    if (!widens)
+        values_request(step);
+    for (uint32_t pos = 0; !is_deferred(step) && pos < node_count(step->leaf.page); pos++)
         if (step->fills[pos] < step->threshold)
             FTK_TRY(value_move(step, tree, pos));
 out:
@@ -311,6 +360,9 @@ victim_clean(struct step *step)
     struct slab_label label = {0};
     ftk_status rc;
 
+    slab_request(step, victim->page);
+    if (is_deferred(step))
+        return FTK_OK;
     FTK_TRY(slab_pin(txn, page_ref_make(victim->page, victim->birth)));
     const uint8_t *slab = cache_address(txn->fast, victim->page);
 
@@ -321,8 +373,11 @@ victim_clean(struct step *step)
     const bool is_complete = (step->slab[PAGE_FLAGS] & SLAB_ALL_LABELED) != 0;
 
     step->found = 0;
-    while (step->found < victim->live && slab_label_next(step->slab, &label))
+    while (step->found < victim->live && slab_label_next(step->slab, &label)) {
         FTK_TRY(label_follow(step, &label, is_complete));
+        if (is_deferred(step))
+            goto out;
+    }
     if (step->found < victim->live && !is_complete)
         step->cleaning->leaves = BLIND_LEAVES;
 out:
@@ -353,6 +408,7 @@ hand_advance(struct step *step)
     const struct census_row *row = &census->rows[step->cleaning->hand & (census->capacity - 1)];
     const uint32_t limit = step->threshold * slab_content_bytes(db->node_bytes) / 1000;
     const uint64_t page = row->pages > 0 ? row_victim(row, limit, db->slabs.tail) : 0;
+    struct census_row *found;
     ftk_status rc = FTK_OK;
 
     step->cost_ns += COST_STEP_NS;
@@ -362,11 +418,12 @@ hand_advance(struct step *step)
     }
     step->cost_ns += COST_SEARCH_NS;
     rc = slab_cell_load(step->txn, page, &step->victim); /* the census is only a hint */
-    slab_census_find(census, page)->tried |= (uint16_t)(1u << page % SLAB_ROW_PAGES);
     const bool is_pinned = step->is_held_back && step->victim.birth <= step->cleaning->pin;
 
     if (rc == FTK_OK && step->victim.live > 0 && !is_pinned)
         rc = victim_clean(step);
+    if (!is_deferred(step) && (found = slab_census_find(census, page)) != NULL)
+        found->tried |= (uint16_t)(1u << page % SLAB_ROW_PAGES);
 out:
     return rc;
 }
@@ -441,6 +498,12 @@ is_held_back(const kiln_db *db, struct slab_cleaning *cleaning)
     return cleaning->moved / db->page_bytes > PENDING_PAGES / 2 + space.pages_live / PENDING_PART;
 }
 
+static bool
+is_lagging(const struct slab_cleaning *cleaning)
+{
+    return account_covers(&cleaning->account, LAG_NS);
+}
+
 static ftk_status
 step_run(struct step *step, uint64_t most_ns)
 {
@@ -459,6 +522,8 @@ step_run(struct step *step, uint64_t most_ns)
     step->value = step->slab + page_bytes;
     if (!cleaning->begun) /* widen the census */
         cleaning->leaves = 1;
+    step->may_defer = cleaning->begun && !step->spares && !is_lagging(cleaning);
+    cleaning->awaited = 0;
     txn->slabs.moves = cleaning->begun = true;
     victims_age(txn->db->slabs.census);
 
@@ -469,7 +534,7 @@ step_run(struct step *step, uint64_t most_ns)
         swept = cleaning->leaves > 0 ? sweep_advance(step) : hand_advance(step);
         rc = slab_changes_apply(txn);
         txn_window_let(txn);
-        if (rc != FTK_OK || swept != FTK_OK)
+        if (rc != FTK_OK || swept != FTK_OK || is_deferred(step))
             break;
         step->threshold = threshold_of(step);
     } while (step->threshold > 0 && step->cost_ns < most_ns * times &&
@@ -513,6 +578,8 @@ credit_spend(kiln_txn *txn, struct slab_cleaning *cleaning)
     ftk_status rc;
 
     if ((appends == 0 && !txn->writer.grows) || !may_clean(txn))
+        return FTK_OK;
+    if (cleaning->awaited != 0 && !is_lagging(cleaning) && is_being_read(txn, cleaning->awaited))
         return FTK_OK;
     if (appends == 0 && cleaning->pause > 0 && --cleaning->pause > 0)
         return FTK_OK;

@@ -11,6 +11,10 @@
  * next checkpoint must write that leaf anyway.  So it reads only sparse slabs, and the leaves of
  * their values.
  *
+ * All writers would wait while a step reads from the device.  So it only starts the reads of absent
+ * slabs, and ends.  A later commit takes the same victim again.  A step does wait if it is the
+ * first of an open, or if much credit is left, as in a large commit.
+ *
  * A slab may have no labels, and a label has only the start of a very long key.
  * If the labels do not lead to all of a victim's values, a *sweep* round the leaves of all
  * collections advances by a few.  The values that it moves get labels.

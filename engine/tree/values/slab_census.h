@@ -37,6 +37,7 @@ struct slab_cleaning {
     bool seeded, begun;
     uint32_t hand;    /* the slot of the census where the search for a victim continues */
     uint64_t aged_at; /* so many pieces had changed when `tried` was last cleared */
+    uint64_t awaited; /* the last slab that a step has requested; 0: none */
     uint32_t leaves;  /* that the sweep is to visit */
     kiln_coll coll;   /* where it continues; 0: at the newest collection */
     struct tree_move_key next;

@@ -120,6 +120,26 @@ updates_of_mixed_sizes_keep_one_dense_tree(void)
     engine_end(disk, db);
 }
 
+/* Blind updates scan nothing, so only the cleaning reads ahead. */
+static void
+small_commits_read_their_slabs_ahead(void)
+{
+    enum { SIZE = 3300, CACHE_BYTES = 8 << 20 };
+    struct cache_stats before, after;
+
+    begin_on(true);
+    shelf_load(&shelf, db, SHELF_KEYS, SIZE);
+    OK(kiln_checkpoint(db));
+    OK(kiln_cache_limit(CACHE_BYTES));
+    cache_stats(db->cache, &before);
+    for (uint32_t done = 0; done < 3 * SHELF_KEYS; done++)
+        update(1, SHELF_KEYS, SIZE);
+    cache_stats(db->cache, &after);
+    CHECK(after.prefetches > before.prefetches);
+    density_require();
+    end();
+}
+
 static void
 a_half_full_database_in_memory_can_be_updated_for_ever(void)
 {
@@ -538,18 +558,16 @@ a_malformed_chain_of_labels_ends(void)
     }
 }
 
-TEST_MAIN("engine_slabs_clean", TEST(endless_updates_keep_the_pages_in_proportion),
-          TEST(updates_of_mixed_sizes_keep_one_dense_tree),
-          TEST(a_half_full_database_in_memory_can_be_updated_for_ever),
-          TEST(documents_that_arrive_one_by_one_share_pages),
-          TEST(small_commits_clean_up_after_deletes), TEST(moves_wait_for_a_long_reader),
-          TEST(moves_change_nothing_that_a_transaction_sees),
-          TEST(readers_and_checkpoints_may_begin_during_a_step),
-          TEST(an_aborted_load_leaves_the_census),
-          TEST(an_abort_after_the_table_was_updated_restores_it),
-          TEST(a_slab_that_cannot_be_read_fails_no_commit), TEST(cleaning_reads_no_untouched_data),
-          TEST(keys_with_a_long_common_start_are_found_by_the_sweep),
-          TEST(slabs_without_labels_are_cleaned), TEST(a_malformed_chain_of_labels_ends),
-          TEST(an_erasure_takes_no_label_for_deleted_data),
-          TEST(a_replay_fits_where_the_writer_did),
-          TEST(a_step_leaves_the_pages_that_its_commit_needs))
+TEST_MAIN(
+    "engine_slabs_clean", TEST(endless_updates_keep_the_pages_in_proportion),
+    TEST(updates_of_mixed_sizes_keep_one_dense_tree), TEST(small_commits_read_their_slabs_ahead),
+    TEST(a_half_full_database_in_memory_can_be_updated_for_ever),
+    TEST(documents_that_arrive_one_by_one_share_pages), TEST(small_commits_clean_up_after_deletes),
+    TEST(moves_wait_for_a_long_reader), TEST(moves_change_nothing_that_a_transaction_sees),
+    TEST(readers_and_checkpoints_may_begin_during_a_step), TEST(an_aborted_load_leaves_the_census),
+    TEST(an_abort_after_the_table_was_updated_restores_it),
+    TEST(a_slab_that_cannot_be_read_fails_no_commit), TEST(cleaning_reads_no_untouched_data),
+    TEST(keys_with_a_long_common_start_are_found_by_the_sweep),
+    TEST(slabs_without_labels_are_cleaned), TEST(a_malformed_chain_of_labels_ends),
+    TEST(an_erasure_takes_no_label_for_deleted_data), TEST(a_replay_fits_where_the_writer_did),
+    TEST(a_step_leaves_the_pages_that_its_commit_needs))
