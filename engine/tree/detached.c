@@ -13,6 +13,24 @@ row_key(uint64_t number, uint8_t key[DETACHED_KEY_BYTES])
     ftk_put_be64(key + 1, number);
 }
 
+void
+detached_scope_begin(kiln_txn *txn, struct detached_scope *scope_out)
+{
+    scope_out->catalog = txn->catalog;
+    txn_scope_begin(txn, &scope_out->pages);
+}
+
+void
+detached_scope_end(kiln_txn *txn, const struct detached_scope *scope, ftk_status status)
+{
+    if (status == FTK_OK) {
+        txn_scope_keep(txn, &scope->pages);
+    } else {
+        txn_scope_take_back(txn, &scope->pages);
+        tree_restore(&txn->catalog, &scope->catalog);
+    }
+}
+
 ftk_status
 detached_store(kiln_txn *txn, const struct detached *row)
 {
@@ -135,22 +153,16 @@ out:
 ftk_status
 detached_disown(kiln_txn *txn, kiln_coll owner)
 {
-    const struct tree catalog = txn->catalog;
-    struct txn_scope scope;
+    struct detached_scope scope;
     struct detached row;
     ftk_status rc;
 
     if (!atomic_load(&txn->db->detached.used))
         return FTK_OK;
     FTK_TRY(detached_next_of(txn, owner, 0, &row));
-    txn_scope_begin(txn, &scope);
+    detached_scope_begin(txn, &scope);
     rc = rows_disown(txn, &row);
-    if (rc == FTK_OK) {
-        txn_scope_keep(txn, &scope);
-    } else {
-        txn_scope_take_back(txn, &scope);
-        tree_restore(&txn->catalog, &catalog);
-    }
+    detached_scope_end(txn, &scope, rc);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }

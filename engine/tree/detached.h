@@ -34,6 +34,16 @@ struct detached {
     struct tree tree;
 };
 
+/* A scope in which trees may be detached.  It covers the catalog, which gets their rows. */
+struct detached_scope {
+    struct txn_scope pages;
+    struct tree catalog;
+};
+
+void detached_scope_begin(kiln_txn *txn, struct detached_scope *scope_out);
+/* Keep the scope's changes if `status` is FTK_OK, and else take them back. */
+void detached_scope_end(kiln_txn *txn, const struct detached_scope *scope, ftk_status status);
+
 /* Give a row to the pages under `root`, which are leaving `from`.  Inside a scope.
  * errors: those of a put. */
 ftk_status detached_add(kiln_txn *txn, const struct tree *from, kiln_coll owner,

@@ -428,19 +428,16 @@ cut_run(struct cut *cut, ftk_status (*change)(struct cut *cut))
 {
     struct tree *tree = cut->tree, was = *tree;
     kiln_txn *txn = cut->txn;
-    const struct tree catalog = txn->catalog;
-    struct txn_scope scope;
+    struct detached_scope scope;
     ftk_status rc;
 
-    txn_scope_begin(txn, &scope);
+    detached_scope_begin(txn, &scope);
     rc = change(cut);
+    detached_scope_end(txn, &scope, rc);
     if (rc != FTK_OK) {
-        txn_scope_take_back(txn, &scope);
         tree_restore(tree, &was);
-        tree_restore(&txn->catalog, &catalog);
         return rc;
     }
-    txn_scope_keep(txn, &scope);
     tree_changed(tree);
     txn_walk(txn, tree)->leaf = 0;
     FTK_DEBUG_ASSERT(tree_check(txn, tree));

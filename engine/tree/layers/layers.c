@@ -5,6 +5,7 @@
  */
 #include "engine/tree/layers/layers.h"
 
+#include "engine/tree/detached.h"
 #include "engine/tree/layers/layers_unsorted.h"
 #include "engine/tree/layers/layers_usage.h"
 #include "engine/tree/layers/prefix_filter.h"
@@ -324,26 +325,19 @@ layers_change(kiln_txn *txn, struct tree *tree,
 {
     struct layers *was = tree->layers;
     const bool was_dirty = tree->dirty;
-    struct txn_scope scope;
-    struct tree catalog; /* gets the rows of detached trees */
+    struct detached_scope scope;
     ftk_status rc;
 
     FTK_ASSERT(txn->write && !tree->part);
     was->references++; /* so that the change gets a copy */
     FTK_TRY(layers_reshape(txn, tree));
-    catalog = txn->catalog;
-    txn_scope_begin(txn, &scope);
+    detached_scope_begin(txn, &scope);
     rc = change(txn, tree, context);
     if (rc == FTK_OK)
         rc = txn_check_ended(txn);
     FTK_ASSERT(tree->layers != was && tree->layers->references == 1);
     FTK_ASSERT(rc != FTK_OK || layers_misplaced(tree->layers) == LAYERS_MAX);
-    if (rc == FTK_OK) {
-        txn_scope_keep(txn, &scope);
-    } else {
-        txn_scope_take_back(txn, &scope);
-        tree_restore(&txn->catalog, &catalog);
-    }
+    detached_scope_end(txn, &scope, rc);
 out:
     layers_release(txn, rc == FTK_OK ? was : tree->layers);
     if (rc != FTK_OK) {
