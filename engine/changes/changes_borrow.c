@@ -174,6 +174,8 @@ static void
 view_note(struct borrower *borrower, const struct loan_view *view)
 {
     borrower->has_leader = view->leader != 0;
+    if (borrower->has_leader)
+        borrower->doubt_ns = 0;
     if (borrower->state != BORROW_NONE &&
         (view->term != borrower->term || view->leader != borrower->leader))
         loan_lose(borrower, loan_ended());
@@ -496,19 +498,23 @@ borrower__end(struct changes *changes)
 
 /* ---- the outcome ---- */
 
-/* The mutex is held.  With a leader, the log is sure to decide the commit. */
+/* The mutex is held.  With a leader, the log is sure to decide the commit.  Without one, all
+ * commits share one deadline, because one thread waits for all receipts in turn. */
 static bool
-outcome_may_come(struct changes *changes, uint64_t *deadline_ns_inout)
+outcome_may_come(struct changes *changes)
 {
     const struct changes_options *options = &changes->options;
+    struct borrower *borrower = &changes->borrower;
 
     if (changes->stopped)
         return false;
     if (options->place.manual)
         return changes__await(changes, NULL, 0);
-    if (*deadline_ns_inout == 0 || changes->borrower.has_leader || changes->lead_term != 0)
-        *deadline_ns_inout = ftk_clock_ns() + PATIENCE_DOUBTS * (options->doubt_ms * MS);
-    return ftk_clock_ns() < *deadline_ns_inout;
+    if (borrower->has_leader || changes->lead_term != 0)
+        return true;
+    if (borrower->doubt_ns == 0)
+        borrower->doubt_ns = ftk_clock_ns() + PATIENCE_DOUBTS * (options->doubt_ms * MS);
+    return ftk_clock_ns() < borrower->doubt_ns;
 }
 
 static bool
@@ -521,14 +527,15 @@ ftk_status
 borrower__outcome(struct changes *changes, uint64_t term, uint64_t sequence,
                   const struct ftk_error *refusal)
 {
-    uint64_t deadline_ns = 0;
+    uint32_t slice_ms = 0; /* the deadline may have passed already */
     ftk_status rc;
 
     do {
         ftk_mutex_unlock(&changes->mutex);
-        rc = changes->options.outcome(changes->options.context, term, sequence, SLICE_MS);
+        rc = changes->options.outcome(changes->options.context, term, sequence, slice_ms);
         ftk_mutex_lock(&changes->mutex);
-    } while (rc == FTK_TIMEOUT && !is_refused(refusal) && outcome_may_come(changes, &deadline_ns));
+        slice_ms = SLICE_MS;
+    } while (rc == FTK_TIMEOUT && !is_refused(refusal) && outcome_may_come(changes));
     if (is_refused(refusal)) {
         ftk_error_set(refusal); /* the sequence may belong to another commit by now */
         return refusal->status;

@@ -67,8 +67,9 @@ struct borrower {
     kiln_txn *txn;               /* open, and its commit is not queued */
     struct db_commit *commits;   /* queued or sent, whose threads wait for the outcome */
     struct loan_records outbox;
-    bool has_leader; /* as of the last turn */
-    bool asks_ahead; /* the next turn asks for a loan, even without a waiter */
+    uint64_t doubt_ns; /* without a leader, all waits for an outcome end then; 0: not set */
+    bool has_leader;   /* as of the last turn */
+    bool asks_ahead;   /* the next turn asks for a loan, even without a waiter */
 
     enum borrow_state state; /* of the loan that the fields down to `error` describe */
     uint32_t leader;

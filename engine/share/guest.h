@@ -84,6 +84,8 @@ struct guest {
     _Atomic uint64_t domain;         /* for ftk_lease_defend */
     _Atomic bool displaced;          /* a process of another lock domain has taken the lease */
     _Atomic uint64_t doubt_ns;       /* guest_doubt_resolve pauses until then */
+    _Atomic uint64_t pulse;          /* the owner's, as a wait last saw it, */
+    _Atomic uint64_t pulse_ns;       /* and since when some wait has seen that value */
     _Atomic uint32_t losses;         /* of the ownership, to an heir */
 
     struct ftk_mutex takeover; /* guards the next three */

@@ -33,23 +33,44 @@ guest_wait_left_ms(const struct guest_wait *wait)
     return spent_ms < wait->timeout_ms ? (uint32_t)(wait->timeout_ms - spent_ms) : 0;
 }
 
+static void
+word_raise(_Atomic uint64_t *word, uint64_t value)
+{
+    uint64_t before = atomic_load(word);
+
+    while (before < value && !atomic_compare_exchange_weak(word, &before, value))
+        continue;
+}
+
+/* The time is stored before the value, so no thread pairs a new value with an old time. */
+static uint64_t
+pulse_unchanged_since_ns(struct guest *guest)
+{
+    const struct ring_shared *shared = guest->ring.shared;
+    const uint64_t pulse = atomic_load(&shared->pulse) + atomic_load(&shared->published);
+
+    if (pulse != atomic_load(&guest->pulse)) {
+        word_raise(&guest->pulse_ns, ftk_clock_ns());
+        atomic_store(&guest->pulse, pulse);
+    }
+    return atomic_load(&guest->pulse_ns);
+}
+
 bool
 guest_wait_owner_is_silent(struct guest_wait *wait)
 {
-    const struct guest *guest = wait->guest;
+    struct guest *guest = wait->guest;
     const uint64_t now_ns = ftk_clock_ns();
     uint64_t limit_ns = SILENCE_NS;
 
     if (atomic_load(&guest->attached)) {
-        const struct ring_shared *shared = guest->ring.shared;
-        const uint64_t pulse = atomic_load(&shared->pulse) + atomic_load(&shared->published);
+        const uint64_t pulse_ns = pulse_unchanged_since_ns(guest);
 
-        if (pulse != wait->pulse)
-            wait->pulse_ns = now_ns;
-        wait->pulse = pulse;
-        limit_ns += atomic_load(&shared->yields) != 0 ? 0 : RING_PULSE_SLOW_NS;
+        if (pulse_ns > wait->pulse_ns)
+            wait->pulse_ns = pulse_ns;
+        limit_ns += atomic_load(&guest->ring.shared->yields) != 0 ? 0 : RING_PULSE_SLOW_NS;
     }
-    return now_ns - wait->pulse_ns >= limit_ns;
+    return now_ns >= wait->pulse_ns + limit_ns;
 }
 
 /* A process without the ring has no pulse, so it gets more time than an owner. */
@@ -99,10 +120,12 @@ guest_wait_check(struct guest_wait *wait)
     return waited_ns < BRIEF_NS ? FTK_OK : db_check_interrupted(wait->guest->handle);
 }
 
-/* Whether the owner lives is asked only after a wait, because that is a system call. */
+/* Whether the owner lives is asked only after a wait, because that is a system call.  A wait that
+ * has expired does not sleep, or each receipt would delay the later ones. */
 static ftk_status
-published_await(struct guest *guest, uint64_t sequence)
+published_await(struct guest_wait *wait, uint64_t sequence)
 {
+    struct guest *guest = wait->guest;
     struct ring_shared *shared = guest->ring.shared;
 
     ring_call_owner(&guest->ring);
@@ -112,14 +135,15 @@ published_await(struct guest *guest, uint64_t sequence)
         if (rc != FTK_OK)
             return rc;
     }
-    ring_await(&guest->ring, sequence, RING_POLL_NS);
+    if (guest_wait_left_ms(wait) > 0 || !is_stuck(wait))
+        ring_await(&guest->ring, sequence, RING_POLL_NS);
     return atomic_load(&shared->published) >= sequence ? FTK_OK : guest_owner_ensure(guest);
 }
 
 ftk_status
 guest_wait_round(struct guest_wait *wait, uint64_t sequence)
 {
-    const ftk_status rc = published_await(wait->guest, sequence);
+    const ftk_status rc = published_await(wait, sequence);
 
     if (rc != FTK_OK || atomic_load(&wait->guest->ring.shared->published) >= sequence)
         return rc;
@@ -202,7 +226,7 @@ taken_await(struct guest_wait *wait, uint64_t generation, uint64_t sequence,
                 "the commit's outcome is unknown until the database is reopened: %.180s",
                 cause->text);
         }
-        rc = published_await(guest, sequence);
+        rc = published_await(wait, sequence);
         if (rc != FTK_OK) {
             ftk_error_copy(cause, rc);
         } else if (is_stuck(wait) && atomic_load(&guest->ring.shared->published) < sequence) {
@@ -321,10 +345,7 @@ out:
 void
 guest_unsynced_raise(struct guest *guest, uint64_t sequence)
 {
-    uint64_t before = atomic_load(&guest->unsynced);
-
-    while (before < sequence && !atomic_compare_exchange_weak(&guest->unsynced, &before, sequence))
-        continue;
+    word_raise(&guest->unsynced, sequence);
 }
 
 /* A commit that has failed may have a sequence that is not published yet. */

@@ -4,6 +4,9 @@
  *
  * A commit always needs some time of the owner, so a timeout of 0 cannot mean "at once" here.  A
  * wait expires when its timeout has passed and the owner has shown no pulse for a while.
+ *
+ * All waits of a guest share what they see of the pulse.  So the commits of many receipts, which
+ * one thread finishes in turn, expire together.
  */
 #ifndef ENGINE_GUEST_WAIT_H
 #define ENGINE_GUEST_WAIT_H
@@ -14,7 +17,7 @@ struct guest_wait {
     struct guest *guest;
     uint32_t timeout_ms;
     uint64_t since_ns;
-    uint64_t pulse, pulse_ns; /* the last value, and since when it has been seen */
+    uint64_t pulse_ns; /* since when the owner has been silent; not before `since_ns` */
 };
 
 struct guest_wait guest_wait_begin(struct guest *guest, uint32_t timeout_ms);

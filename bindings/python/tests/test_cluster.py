@@ -52,14 +52,20 @@ class Cluster(Case):
             return [person["name"] for person in txn.index("by_name").range()]
 
     def test_receipts_share_one_wait_for_a_lost_quorum(self):
-        first, second = self.start(2, election_ms=2000)
+        self.quorum_lose(election_ms=2000)
+
+    def test_receipts_share_one_wait_for_the_next_leader(self):
+        self.quorum_lose(election_ms=250, shared=True)
+
+    def quorum_lose(self, **options):
+        first, second = self.start(2, **options)
         db = self.leading(first, None, lambda: first.database("d", create=True))
         self.add_person(db, "Ada")
         second.close()
         receipts = []
-        with contextlib.suppress(kiln.NotLeaderError):
+        with contextlib.suppress(kiln.NotLeaderError, kiln.TimedOutError, kiln.ConflictError):
             for number in range(100):
-                with db.write() as txn:
+                with db.write(timeout=1) as txn:
                     txn.collection("c", create=True)[b"n"] = b"%d" % number
                     receipts.append(txn.commit_async())
         for receipt in receipts[-1:]:  # a wait for each would take minutes

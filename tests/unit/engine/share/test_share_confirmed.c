@@ -141,6 +141,37 @@ receipt_reports_that_the_owner_has_no_space(void)
     handles_close();
 }
 
+/* The test takes each commit in the name of the stopped owner, so none can be withdrawn.  A wait of
+ * a second for each receipt would exceed the patience. */
+static void
+receipts_share_one_wait_for_a_stopped_owner(void)
+{
+    enum { COMMITS = 200 };
+    kiln_receipt *receipts[COMMITS];
+    uint64_t count = 0;
+    kiln_txn *txn;
+
+    handles_open();
+    const uint64_t head = ring_of(first)->head;
+    bool is_taken = true;
+
+    INSIST(load(first, 7) == 0);
+    child_stop(owner);
+    for (; count < COMMITS && is_taken; count++) { /* on a stalled machine, one may expire first */
+        MUST(write_try(first, KILN_FULL, 0, &txn));
+        MUST(put_try(txn, 7, count + 1, 8));
+        MUST(kiln_txn_commit_async(txn, &receipts[count]));
+        is_taken = ring_take(&first->guest->ring, head + 1 + count);
+    }
+    GIVES(kiln_receipt_wait(receipts[count - 1], PATIENCE_MS),
+          is_taken ? KILN_IN_DOUBT : KILN_TIMEOUT);
+    INSIST(kill(owner, SIGCONT) == 0);
+    AWAIT(load(second, 7) == (is_taken ? count : count - 1));
+    for (uint64_t i = 0; i < count; i++)
+        kiln_receipt_free(receipts[i]);
+    handles_close();
+}
+
 /* The author of the commit is dead too, so the waiting writer has to take over. */
 static void
 author_body(void)
@@ -206,4 +237,5 @@ condition_of_a_batch_times_out(void)
 TEST_MAIN("share_confirmed", TEST(withdrawn_commit_gives_no_answer),
           TEST(duplicate_takes_over_from_a_dead_owner),
           TEST(commit_that_does_not_fit_gives_no_answer), TEST(condition_of_a_batch_times_out),
-          TEST(receipt_reports_that_the_owner_has_no_space))
+          TEST(receipt_reports_that_the_owner_has_no_space),
+          TEST(receipts_share_one_wait_for_a_stopped_owner))
