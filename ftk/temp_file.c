@@ -396,15 +396,17 @@ blocks_remove(struct ftk_temp *temp, uint64_t size)
     const size_t tail = (size_t)(size % BLOCK_BYTES);
     ftk_status rc;
 
-    if (tail != 0)
-        FTK_TRY(block_load(temp, block_count - 1, false));
     FTK_TRY(ftk_file_truncate(temp->file, block_count * STORED_BYTES));
-    if (tail != 0) {
-        memset(temp->plain + tail, 0, BLOCK_BYTES - tail);
-        temp->is_dirty = true;
-    } else if (temp->cached >= block_count) {
+    if (temp->cached >= block_count) { /* a full disk could not take it */
         temp->cached = NO_BLOCK;
         temp->is_dirty = false;
+    }
+    if (block_count * BLOCK_BYTES < temp->size)
+        temp->size = block_count * BLOCK_BYTES;
+    if (tail != 0) {
+        FTK_TRY(block_load(temp, block_count - 1, false));
+        memset(temp->plain + tail, 0, BLOCK_BYTES - tail);
+        temp->is_dirty = true;
     }
 out:
     return rc;
@@ -453,7 +455,7 @@ ftk_temp_truncate(struct ftk_temp *temp, uint64_t size)
     FTK_TRY(ftk_temp_claim(&temp->claim, temp->dir, size));
     if (temp->cipher == NULL)
         FTK_TRY(ftk_file_truncate(temp->file, size));
-    else if (size >= temp->size)
+    else if (size > temp->size)
         FTK_TRY(blocks_write(temp, NULL, temp->size, size));
     else
         FTK_TRY(blocks_remove(temp, size));

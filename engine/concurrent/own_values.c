@@ -34,11 +34,19 @@ out:
     return rc;
 }
 
+/* The value may have filled the disk, which the commit and other writers need. */
 void
 own_value_drop(struct concurrent *self, const struct own_value *value)
 {
     FTK_ASSERT(value->offset <= self->spool_end);
     self->spool_end = value->offset;
+    if (value->bytes != NULL)
+        return;
+    const struct ftk_error error = *ftk_error_last();
+    const uint64_t size = ftk_temp_size(self->spool);
+
+    (void)ftk_temp_truncate(self->spool, size < value->offset ? size : value->offset);
+    ftk_error_set(&error);
 }
 
 ftk_status

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* KILN_CONCURRENT: what tests/sim/test_concurrent_model.c leaves out. */
+#include <dirent.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "engine/concurrent/concurrent_internal.h"
 #include "engine/tree/layers/layers_testing.h"
@@ -251,6 +253,69 @@ upload_holds_neither_the_lock_nor_its_size(void)
     test_encryption_reset();
 }
 
+/* The spool has no name, so this searches the files that the process has open. */
+static bool
+open_file_has(const char *text)
+{
+    static char bytes[64 << 10];
+    DIR *dir = opendir("/proc/self/fd");
+    const struct dirent *entry;
+    bool has = false;
+
+    REQUIRE(dir != NULL);
+    while (!has && (entry = readdir(dir)) != NULL) {
+        const int descriptor = (int)strtol(entry->d_name, NULL, 10);
+        const ssize_t size = descriptor > 2 ? pread(descriptor, bytes, sizeof(bytes), 0) : 0;
+
+        has = size > 0 && memmem(bytes, (size_t)size, text, strlen(text)) != NULL;
+    }
+    closedir(dir);
+    return has;
+}
+
+/* Changes of a spooled value, at offsets that are not those of the cipher's blocks. */
+static void
+spool_check(bool is_encrypted)
+{
+    static const char secret[] = "a spooled secret";
+    static char value[2 * MIB + 77];
+    const kiln_slice patch = {secret, sizeof(secret)};
+    kiln_txn *txn = engine_begin(db, KILN_CONCURRENT);
+    kiln_slice found;
+
+    memset(value, '.', sizeof(value));
+    memcpy(value + 100, secret, sizeof(secret));
+    OK(kiln_put(txn, coll, "big", 3, value, sizeof(value) - sizeof(secret), KILN_PUT_REPLACE));
+    OK(kiln_value_overwrite(txn, coll, "big", 3, 4090, &patch));
+    OK(kiln_value_append(txn, coll, "big", 3, &patch, NULL));
+    OK(kiln_savepoint(txn));
+    OK(kiln_value_overwrite(txn, coll, "big", 3, MIB, &patch));
+    OK(kiln_savepoint_rollback(txn));
+    CHECK_EQ(open_file_has(secret), !is_encrypted);
+    OK(kiln_txn_commit(txn));
+    memcpy(value + 4090, secret, sizeof(secret));
+    memcpy(value + sizeof(value) - sizeof(secret), secret, sizeof(secret));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_get(txn, coll, "big", 3, &found));
+    CHECK(found.size == sizeof(value) && memcmp(found.data, value, sizeof(value)) == 0);
+    kiln_txn_abort(txn);
+}
+
+/* It runs first, because a process that has used a secret encrypts all temporary files. */
+static void
+spool_is_encrypted_with_the_database(void)
+{
+    for (int encrypts = 0; encrypts < 2; encrypts++) {
+        const bool is_encrypted = test_encryption_set(encrypts != 0) || ftk_temp_must_encrypt();
+
+        open_plain();
+        spool_check(is_encrypted);
+        OK(kiln_close(db));
+        OK(ftk_tree_remove(test_path("db")));
+    }
+    test_encryption_reset();
+}
+
 static void
 values_spill_and_too_many_keys_store_nothing(void)
 {
@@ -322,6 +387,53 @@ feed_and_receipt_get_an_ordinary_commit(void)
     OK(kiln_receipt_wait(receipt, UINT32_MAX));
     kiln_receipt_free(receipt);
     kiln_feed_close(feed);
+    OK(kiln_close(db));
+}
+
+static uint64_t
+records_left(kiln_container container)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    uint64_t count;
+
+    OK(kiln_container_count(txn, container, &count));
+    kiln_txn_abort(txn);
+    return count;
+}
+
+static void
+expiry_neither_waits_nor_causes_a_conflict(void)
+{
+    char name[KILN_COLLECTION_NAME_MAX + 1];
+    kiln_index_part part = {0};
+    kiln_index_options by_time = {sizeof(by_time), "by_time", 0, &part, 1, 0};
+    kiln_record *record;
+    kiln_index index;
+    uint64_t count;
+    bool more = true;
+
+    open_with(engine_options(KILN_CREATE | KILN_MANUAL_TASKS));
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(kiln_container_define(txn, "sessions", &by_time.container));
+    OK(kiln_field_define(txn, "at", KILN_INT, &part.field));
+    OK(kiln_index_define(txn, &by_time, &index));
+    OK(kiln_container_expire(txn, by_time.container, part.field, 0));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_int(record, part.field, 1000000000)); /* in 2001 */
+    for (int i = 0; i < 3000; i++)
+        OK(kiln_record_add(txn, by_time.container, record, &(uint64_t){0}));
+    kiln_record_free(record);
+    OK(kiln_txn_commit(txn));
+    txn = begin_with_put();
+    OK(kiln_coll_count(txn, coll, &count));
+    STATUS(kiln_coll_next(txn, coll, name, sizeof(name), NULL), KILN_NOTFOUND);
+    CHECK_EQ(records_left(by_time.container), 3000);
+    for (int i = 0; more && i < 10000; i++)
+        OK(kiln_tasks_step(db, 0, &more));
+    CHECK_EQ(records_left(by_time.container), 0);
+    OK(kiln_txn_commit(txn));
+    CHECK(has_stored("own", "x") && records_left(by_time.container) == 0);
     OK(kiln_close(db));
 }
 
@@ -453,9 +565,10 @@ any_allocation_may_fail(void)
     simdisk_free(disk);
 }
 
-TEST_MAIN("engine_concurrent", TEST(only_a_commit_that_wrote_takes_the_lock),
-          TEST(other_calls_are_refused_by_name), TEST(names_of_collections_are_reads),
-          TEST(upload_holds_neither_the_lock_nor_its_size),
+TEST_MAIN("engine_concurrent", TEST(spool_is_encrypted_with_the_database),
+          TEST(only_a_commit_that_wrote_takes_the_lock), TEST(other_calls_are_refused_by_name),
+          TEST(names_of_collections_are_reads), TEST(upload_holds_neither_the_lock_nor_its_size),
           TEST(values_spill_and_too_many_keys_store_nothing),
           TEST(feed_and_receipt_get_an_ordinary_commit), TEST(leaves_are_read_before_the_lock),
-          TEST(scattered_writes_beyond_the_cache_start_layers), TEST(any_allocation_may_fail))
+          TEST(scattered_writes_beyond_the_cache_start_layers), TEST(any_allocation_may_fail),
+          TEST(expiry_neither_waits_nor_causes_a_conflict))

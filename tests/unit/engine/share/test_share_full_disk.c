@@ -521,7 +521,59 @@ a_relay_continues_with_the_next_owner(void)
     scenario_run(with_dying_owner);
 }
 
-TEST_MAIN("share_full_disk", TEST(any_process_deletes_many_keys_at_once),
+/* ---- concurrent transactions, whose spool is on the same disk ---- */
+
+static void
+concurrent_on_full_disk(void)
+{
+    enum { SPOOLED_BYTES = (2 << 20) + 100 };
+    kiln_db *owner = open_with(KILN_CREATE);
+    kiln_db *dbs[2] = {owner, open_guest(0)};
+    uint8_t name[8];
+    kiln_txn *txn;
+
+    keys_store(owner);
+    for (unsigned i = 0; i < 2; i++) { /* a value that overflows the disk keeps none of its space */
+        txn = begin(dbs[i], KILN_CONCURRENT);
+        MUST(put_try(txn, 0, 1 + i, SPOOLED_BYTES));
+        GIVES(put_try(txn, 0, 9, 64 << 20), KILN_NOSPACE);
+        INSIST(get(txn, 0) == 1 + i);
+        MUST(store_try(owner, 1, 1, SPOOLED_BYTES, KILN_OS));
+        MUST(kiln_txn_commit(txn));
+        INSIST(load(dbs[1 - i], 0) == 1 + i);
+    }
+    txn = begin(owner, KILN_CONCURRENT); /* it fits the spool, but not the database */
+    MUST(put_try(txn, 0, 9, 8));
+    MUST(put_try(txn, 1, 9, 12 << 20));
+    (void)database_fill(owner);
+    GIVES(kiln_txn_commit(txn), KILN_NOSPACE);
+    for (unsigned i = 0; i < 2; i++) { /* deletes still commit */
+        ballast_fill();
+        txn = begin(dbs[i], KILN_CONCURRENT);
+        INSIST(get(txn, 0) == 2 && get(txn, 1) == 1);
+        GIVES(put_try(txn, 0, 9, SPOOLED_BYTES), KILN_NOSPACE);
+        ftk_put_be64(name, 2 + i);
+        MUST(kiln_delete(txn, pairs(txn), name, sizeof(name)));
+        MUST(kiln_txn_commit(txn));
+        INSIST(load(dbs[1 - i], 2 + i) == 0);
+    }
+    MUST(kiln_close(dbs[1]));
+    MUST(kiln_close(owner));
+    files_check(0, 2);
+}
+
+static void
+concurrent_transactions_store_all_or_nothing(void)
+{
+    for (int encrypts = 0; encrypts < 2; encrypts++) {
+        (void)test_encryption_set(encrypts != 0);
+        scenario_run(concurrent_on_full_disk);
+    }
+    test_encryption_reset();
+}
+
+TEST_MAIN("share_full_disk", TEST(concurrent_transactions_store_all_or_nothing),
+          TEST(any_process_deletes_many_keys_at_once),
           TEST(deletes_are_relayed_in_an_encrypted_database),
           TEST(a_relay_continues_with_the_next_owner),
           TEST(processes_take_turns_without_space_for_a_ring),
