@@ -377,13 +377,13 @@ public:
     void commit()
     {
         raw();
-        check(kiln_txn_commit(take()));
+        commit_check(kiln_txn_commit(take()));
     }
     Receipt commit_async()
     {
         raw();
         kiln_receipt *receipt = nullptr;
-        check(kiln_txn_commit_async(take(), &receipt));
+        commit_check(kiln_txn_commit_async(take(), &receipt));
         return Receipt(receipt);
     }
     void abort() { kiln_txn_abort(take()); }
@@ -731,6 +731,11 @@ private:
                     value.size());
         return value;
     }
+    void commit_check(kiln_status status)
+    {
+        has_lost_ = status == KILN_CONFLICT;
+        check(status);
+    }
     kiln_txn *take()
     {
         if (calling_ != 0)
@@ -753,6 +758,8 @@ private:
     }
     std::shared_ptr<detail::Savepoints> savepoints_;
     uint32_t calling_ = 0;
+    friend class Database;
+    bool has_lost_ = false; // its commit had a conflict
 };
 
 // ---- databases ----------------------------------------------------------------------------------
@@ -899,16 +906,16 @@ public:
     template <class Work>
     auto write(Work &&work) const { return run(begin_write(), work); }
     // The same in a KILN_CONCURRENT transaction.  It calls `work` again after a conflict of the
-    // commit, and under the writer lock after KILN_CONFLICTS_MAX of them.
+    // commit, also of one in `work`, and under the writer lock after KILN_CONFLICTS_MAX of them.
     template <class Work>
     auto write_concurrent(Work &&work, kiln_durability durability = KILN_DURABILITY_DEFAULT) const
     {
         for (int conflicts = 0; conflicts < KILN_CONFLICTS_MAX; conflicts++) {
-            bool commits = false;
+            Transaction txn = begin(KILN_CONCURRENT, durability);
             try {
-                return run(begin(KILN_CONCURRENT, durability), work, &commits);
+                return run(txn, work);
             } catch (const Error &error) {
-                if (!commits || error.status() != KILN_CONFLICT)
+                if (!txn.has_lost_ || error.status() != KILN_CONFLICT)
                     throw;
             }
         }
@@ -970,12 +977,10 @@ public:
     }
 
 private:
-    template <class Work>
-    static auto run(Transaction txn, Work &work, bool *commits_out = nullptr)
+    template <class Txn, class Work>
+    static auto run(Txn &&txn, Work &work)
     {
         const auto finish = [&] {
-            if (commits_out != nullptr)
-                *commits_out = true;
             if (txn)
                 txn.commit();
         };

@@ -51,7 +51,9 @@ class Session {
     parked; // these three are for kiln_sql_pool.js
     failure;
     checkedWrites = 0;
-    timeoutMs = FOREVER; // of a concurrent commit's wait for the writer lock
+    // Of a concurrent transaction.  verify() is called once it has the Turn: see guardNesting.
+    /** @type {{timeoutMs: number, verify: () => void, hasLost: boolean} | undefined} */
+    attempt;
 
     constructor(connection, address, kind, scoped) {
         this.#address = address;
@@ -110,33 +112,37 @@ class Session {
         return this.end(commit);
     }
 
-    get #isConcurrent() {
-        return this.writes && !this.locks;
-    }
-
     commit() {
-        if (this.#isConcurrent && this.isOpen)
+        if (this.attempt && this.isOpen)
             throw new KilnError(K.STATE, 'a concurrent transaction commits with commitAsync');
         this.#commitWith((address) => this.connection.commit(address, this));
     }
 
-    // verify() is called once a concurrent transaction has the Turn: see guardNesting.
-    async commitAsync(verify = () => {}) {
-        const {connection} = this;
-        if (!this.#isConcurrent)
+    async commitAsync() {
+        const {connection, attempt} = this;
+        if (!attempt)
             return this.#commitWith((address) => connection.commitAsync(address, this));
-        let started, admission;
+        try {
+            return await (await this.#startConcurrent(attempt)).durable;
+        } catch (error) {
+            attempt.hasLost ||= error.status === K.CONFLICT;
+            throw error;
+        }
+    }
+
+    async #startConcurrent({verify, timeoutMs}) {
+        const {connection} = this;
+        let admission;
         await connection.writer.take(); // rule 3
         try {
             verify();
-            admission = await connection.admitCommit(this.timeoutMs);
-            started = await this.#commitWith((address) => connection.commitConcurrent(address, this));
+            admission = await connection.admitCommit(timeoutMs);
+            return await this.#commitWith((address) => connection.commitConcurrent(address, this));
         } finally {
             this.abort();
             admission?.give();
             connection.writer.give();
         }
-        return started.durable;
     }
 
     rollback(offload) {
@@ -192,12 +198,6 @@ function synchronous(result, instead) {
         throw new TypeError(`the callback returned a promise; ${instead}`);
     }
     return result;
-}
-
-function unlessConflict(error) {
-    if (error.status !== K.CONFLICT)
-        throw error;
-    return false;
 }
 
 // It gives the result of a VACUUM, which has no columns and no rows.
@@ -516,13 +516,18 @@ class Database {
             const writer = writerOf(options);
             for (let conflicts = 0; conflicts < K.CONFLICTS_MAX; conflicts++) {
                 const txn = this.#begin(K.CONCURRENT, true, writer);
-                accessOf(txn).session.timeoutMs = writer.timeoutMs;
+                const {session} = accessOf(txn);
+                session.attempt = {timeoutMs: writer.timeoutMs, verify, hasLost: false};
                 try {
                     const result = await runAsyncScope(this.#scope(txn), work);
-                    if (!txn.isOpen || await accessOf(txn).session.commitAsync(verify).then(() => true, unlessConflict))
-                        return result;
+                    if (txn.isOpen)
+                        await txn.commitAsync();
+                    return result;
+                } catch (error) {
+                    if (!session.attempt.hasLost || error?.status !== K.CONFLICT)
+                        throw error;
                 } finally {
-                    accessOf(txn).session.abort();
+                    session.abort();
                 }
             }
             return this.#writeLocked(work, writer, verify);

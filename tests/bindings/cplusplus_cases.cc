@@ -373,6 +373,20 @@ concurrent_writers_are_repeated_and_never_starve()
         return n;
     }) == 801 + KILN_CONFLICTS_MAX);
 
+    for (const bool awaits : {false, true}) {
+        calls = 0;
+        db.write_concurrent([&](Transaction &txn) {
+            increment(txn);
+            if (++calls == 1)
+                db.write(increment);
+            if (awaits)
+                EXPECT(txn.commit_async().wait());
+            else
+                txn.commit();
+        });
+        EXPECT(calls == 2);
+    }
+
     calls = 0;
     THROWS(KILN_CONFLICT, db.write_concurrent([&](Transaction &txn) {
         calls++;

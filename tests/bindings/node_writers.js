@@ -64,6 +64,22 @@ test('others write while a concurrent function awaits, until its fourth call', a
     db.close();
 });
 
+test('a conflict of the function\'s own commit is repeated', async () => {
+    const db = fresh('own-commit'), seen = [], own = new kiln.KilnError(21, 'mine');
+    await db.writeConcurrent(async (txn) => {
+        if (seen.push(increment(txn)) === 1)
+            await db.writeAsync(increment);
+        await txn.commitAsync();
+    });
+    await assert.rejects(db.writeConcurrent(async (txn) => {
+        seen.push(increment(txn));
+        await txn.commitAsync();
+        throw own;
+    }), own);
+    assert.deepEqual([seen, db.read(countIn)], [[1, 2, 3], 3]);
+    db.close();
+});
+
 test('an exception aborts a concurrent function, and records are refused by name', async () => {
     const db = fresh('refused'), own = new kiln.KilnError(21, 'mine');
     let calls = 0;

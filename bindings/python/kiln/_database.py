@@ -485,8 +485,9 @@ class _Attempt:
 
     def commit(self, txn: TxnHandle, receipt_out: ct.c_void_p | None) -> None:
         try:
-            self._db.refuse_own_writer(may_wait=self._timeout is not None)
-            self._db.await_greenlets(self._timeout)
+            if txn.changes:  # otherwise it has only read, and takes no lock
+                self._db.refuse_own_writer(may_wait=self._timeout is not None)
+                self._db.await_greenlets(self._timeout)
             self._db.long_call(lambda _: txn.end(commit=True, receipt_out=receipt_out))
         except ConflictError:
             self.has_lost = True

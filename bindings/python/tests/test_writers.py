@@ -76,6 +76,12 @@ class Concurrent(Case):
             with self.db.write(), self.assertRaisesRegex(kiln.StateError, "deadlock"):
                 self.db.write_concurrent(lambda txn, end=commit: (increment(txn), end(txn)))
 
+    def test_a_function_that_only_reads_runs_inside_the_own_writer(self):
+        self.db.write_concurrent(increment)
+        with self.db.write() as writer:
+            increment(writer)
+            self.assertEqual(self.db.write_concurrent(lambda txn: txn.collection("c")[b"n"]), b"1")
+
     def test_a_conflict_of_the_functions_own_commit_is_repeated(self):
         calls = []
 
