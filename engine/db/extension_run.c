@@ -84,24 +84,97 @@ extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *g
                                     : tree_get_many_with(txn, tree, &wanted);
 }
 
-bool
-extension_cursor_only_key(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
-                          kiln_slice *key_out)
+/* How many bytes of `low` all keys in [low, high) begin with. */
+static size_t
+range_prefix_size(kiln_slice low, kiln_slice high)
 {
-    uint8_t key[NODE_KEY_BUFFER];
+    const uint8_t *from = low.data, *to = high.data;
+    const size_t both = low.size < high.size ? low.size : high.size;
+    size_t size = 0;
+
+    while (size < both && from[size] == to[size])
+        size++;
+    if (size == both || size + 1 < high.size || from[size] + 1 != to[size])
+        return size;
+    size++; /* `high` is the end of this prefix, and of the longer ones that add bytes 0xff */
+    while (size < low.size && from[size] == 0xff)
+        size++;
+    return size;
+}
+
+static kiln_slice
+few_key(kiln_cursor *cursor, const struct extension_few *few, uint32_t offset)
+{
+    memcpy(cursor->key + few->prefix_size, few->tails + offset + 1, few->tails[offset]);
+    return (kiln_slice){cursor->key, few->prefix_size + few->tails[offset]};
+}
+
+static uint32_t
+few_next(const struct extension_few *few, uint32_t offset)
+{
+    return offset + 1 + few->tails[offset];
+}
+
+/* The offset of the first key that is not below `bound`. */
+static uint32_t
+few_find(kiln_cursor *cursor, const struct extension_few *few, kiln_slice bound)
+{
+    uint32_t offset = few->first;
+
+    for (; offset < few->end; offset = few_next(few, offset)) {
+        const kiln_slice key = few_key(cursor, few, offset);
+
+        if (ftk_bytes_compare(key.data, key.size, bound.data, bound.size) >= 0)
+            break;
+    }
+    return offset;
+}
+
+bool
+extension_cursor_few(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
+                     struct extension_few *few_out)
+{
+    static_assert(sizeof(few_out->tails) == TAILS_BYTES_MAX, "all tails fit");
     struct tree *tree;
-    uint32_t size;
 
     cursor = cursor_resolve(cursor);
     if (cursor->txn == NULL || !cache_excerpts_are_active(cursor->txn->cache))
         return false;
+    const kiln_slice prefix = {low.data, range_prefix_size(low, high)};
+
     if (txn_tree(cursor->txn, coll, &tree) != FTK_OK ||
-        !tree_only_key(cursor->txn, tree, low, high, key, &size))
+        !tree_tails(cursor->txn, tree, prefix, few_out->tails, &few_out->end))
         return false;
     cursor_unposition(cursor);
     cursor->prefix_page = 0;
-    *key_out = (kiln_slice){memcpy(cursor->key, key, size), size};
+    memcpy(cursor->key, prefix.data, prefix.size);
+    few_out->prefix_size = (uint32_t)prefix.size;
+    few_out->first = 0;
+    few_out->first = few_find(cursor, few_out, low);
+    few_out->end = few_find(cursor, few_out, high);
+    few_out->at = few_out->end;
     return true;
+}
+
+ftk_status
+extension_few_step(kiln_cursor *cursor, struct extension_few *few, bool backward,
+                   kiln_slice *key_out)
+{
+    uint32_t offset = few->first;
+
+    cursor = cursor_resolve(cursor);
+    FTK_ASSERT(!cursor->positioned && few->first <= few->at && few->at <= few->end);
+    if (backward) {
+        while (offset < few->at && few_next(few, offset) < few->at)
+            offset = few_next(few, offset);
+    } else if (few->at < few->end) {
+        offset = few_next(few, few->at);
+    }
+    if (offset == few->at || offset == few->end)
+        return FTK_ANSWER(FTK_NOTFOUND, "no further entry");
+    few->at = offset;
+    *key_out = few_key(cursor, few, offset);
+    return FTK_OK;
 }
 
 void

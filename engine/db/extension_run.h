@@ -4,6 +4,7 @@
 #define ENGINE_EXTENSION_RUN_H
 
 #include "ftk/buffer.h"
+#include "ftk/status.h"
 #include "kiln.h"
 
 /*
@@ -37,13 +38,25 @@ struct extension_gets {
 };
 ftk_status extension_get_many(kiln_txn *txn, kiln_coll coll, const struct extension_gets *gets);
 
+/* The keys of a small range.  They share a prefix, which the cursor holds. */
+struct extension_few {
+    uint32_t prefix_size;
+    uint32_t first, end; /* offsets in `tails` */
+    uint32_t at;         /* that of the current key; `end` before the first step */
+    uint8_t tails[128];  /* the rest of each key, after a byte with its size */
+};
+
 /*
- * A shortcut in place of a seek, for a range [low, high) that is expected to have at most one key.
- * True: *key_out is that key, or empty.  It is borrowed like that of kiln_cursor_item, but the
- * cursor has no position.  False: seek as usual.  `coll` is the cursor's collection.
+ * A shortcut in place of a seek, for a range [low, high) that may have only a few keys.  Beyond the
+ * cache it often spares the read of their leaf.  `coll` is the cursor's collection.
+ * True: *few_out has all keys of the range, and the cursor has no position.  False: seek as usual.
  */
-bool extension_cursor_only_key(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
-                               kiln_slice *key_out);
+bool extension_cursor_few(kiln_cursor *cursor, kiln_coll coll, kiln_slice low, kiln_slice high,
+                          struct extension_few *few_out);
+/* As extension_cursor_step among those keys, while the cursor itself does not move.  The first step
+ * goes to the first or the last key.  errors: FTK_NOTFOUND. */
+ftk_status extension_few_step(kiln_cursor *cursor, struct extension_few *few, bool backward,
+                              kiln_slice *key_out);
 
 /* After a seek: only a few items will be read, so the next step prefetches nothing. */
 void extension_cursor_expect_few(kiln_cursor *cursor);

@@ -14,6 +14,7 @@
 
 #include <stdatomic.h>
 
+#include "engine/db/extension_run.h"
 #include "engine/query/query_arena.h"
 #include "engine/query/query_group.h"
 #include "engine/query/query_plan.h"
@@ -120,6 +121,8 @@ struct query_index {
     bool used;                            /* by the plan of this run */
     uint8_t guesses_missed;               /* runs since a key was last found to be the id */
     struct query_cursor cursor;
+    bool has_few; /* while the cursor is `stepping`: it has no position, and `few` has the span */
+    struct extension_few few;
 };
 
 /* Has the part the values of this slot, as keys of this collation or other transform? */

@@ -83,9 +83,8 @@ struct query_walk {
     uint32_t spans_done;
     uint32_t spans_deferred; /* it ends before so many last spans */
     bool backward;
-    bool is_at_only_key; /* of the span, which was found without placing the cursor */
-    uint64_t steps;      /* since the last seek */
-    kiln_key *edge;      /* holds the shrunk end of the current span */
+    uint64_t steps; /* since the last seek */
+    kiln_key *edge; /* holds the shrunk end of the current span */
 };
 
 struct query_stream;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/query/query_walk.c -- the entries of a range, in either direction. */
-#include "engine/db/extension_run.h"
 #include "engine/query/query_internal.h"
 #include "engine/records/search/index_range.h"
 
@@ -28,18 +27,17 @@ query_walk_begin(struct kiln_query *query, struct query_walk *walk)
     return rc;
 }
 
-/* True if the span is known to have no other key than *key_out, which may be empty. */
+/* True if index->few has all keys of the span. */
 static bool
-only_key_find(const struct query_walk *walk, kiln_cursor *cursor, const struct query_span *span,
-              kiln_slice *key_out)
+few_find(const struct query_range *range, const struct query_span *span)
 {
-    const struct dict_index *index = walk->range->index->index;
+    struct query_index *index = range->index;
 
-    if ((index->flags & KILN_UNIQUE) == 0 || walk->range->fixed < index->part_count)
+    if (range->fixed == 0)
         return false;
-    return extension_cursor_only_key(cursor, index->coll,
-                                     (kiln_slice){span->start.bytes, span->start.size},
-                                     (kiln_slice){span->end.bytes, span->end.size}, key_out);
+    return extension_cursor_few(index->cursor.handle, index->index->coll,
+                                (kiln_slice){span->start.bytes, span->start.size},
+                                (kiln_slice){span->end.bytes, span->end.size}, &index->few);
 }
 
 /* To the first key of a span in the walk's direction, or to one beyond the span. */
@@ -47,15 +45,16 @@ static ftk_status
 span_enter(struct query_walk *walk, kiln_cursor *cursor, const struct query_span *span,
            kiln_slice *key_out)
 {
+    struct query_index *index = walk->range->index;
     ftk_status rc;
 
     if (ftk_bytes_compare(span->start.bytes, span->start.size, span->end.bytes, span->end.size) >=
         0)
         return FTK_ANSWER(FTK_NOTFOUND, "the span is empty");
     walk->steps = 0;
-    walk->is_at_only_key = only_key_find(walk, cursor, span, key_out);
-    if (walk->is_at_only_key)
-        return key_out->size > 0 ? FTK_OK : FTK_ANSWER(FTK_NOTFOUND, "the span is empty");
+    index->has_few = few_find(walk->range, span);
+    if (index->has_few)
+        return extension_few_step(cursor, &index->few, walk->backward, key_out);
     extension_cursor_scans(cursor, false);
     if (walk->backward)
         FTK_TRY(kiln_cursor_seek_before(cursor, span->end.bytes, span->end.size));
@@ -102,7 +101,8 @@ ftk_status
 query_walk_next(struct kiln_query *query, struct query_walk *walk, struct ftk_span *key_out,
                 uint64_t *id_out)
 {
-    struct query_cursor *cursor = &walk->range->index->cursor;
+    struct query_index *index = walk->range->index;
+    struct query_cursor *cursor = &index->cursor;
     kiln_container container = 0;
     kiln_slice key = {0};
     ftk_status rc = FTK_OK;
@@ -116,8 +116,8 @@ query_walk_next(struct kiln_query *query, struct query_walk *walk, struct ftk_sp
         span = span_current(walk);
         if (!cursor->stepping)
             rc = span_enter(walk, cursor->handle, span, &key);
-        else if (walk->is_at_only_key)
-            rc = FTK_ANSWER(FTK_NOTFOUND, "no further entry");
+        else if (index->has_few)
+            rc = extension_few_step(cursor->handle, &index->few, walk->backward, &key);
         else
             rc = extension_cursor_step(cursor->handle, walk->backward, &key);
         cursor->stepping = rc == FTK_OK && is_inside(walk, span, key);

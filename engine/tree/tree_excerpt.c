@@ -5,13 +5,10 @@
 #include "engine/tree/values/slab.h"
 #include "ftk/bytes.h"
 
-/* The first byte of a leaf's answer.  The two keys of FORM_KEYS follow the 2-byte size of the
- * first.  TOPIC_NEXT has FORM_ABSENT if the leaf ends before the second. */
-enum form { FORM_ABSENT, FORM_SMALL, FORM_LARGE, FORM_KEYS };
+/* The first byte of a leaf's answer. */
+enum form { FORM_ABSENT, FORM_SMALL, FORM_LARGE, FORM_TAILS };
 
-enum { KEYS_AT = 3 };
-
-static_assert(KEYS_AT + 2 * NODE_KEY_BUFFER <= CACHE_EXCERPT_BYTES_MAX, "two keys fit an answer");
+static_assert(TAILS_BYTES_MAX <= UINT8_MAX, "the size of a tail fits a byte");
 
 static struct cache_excerpt
 question_make(struct page_ref page, enum excerpt_topic topic, kiln_slice key)
@@ -50,14 +47,38 @@ leaf_excerpt_find(kiln_txn *txn, struct page_ref leaf, kiln_slice key, struct tr
 {
     if (!answer_find(txn, question_make(leaf, excerpt->topic, key), excerpt))
         return false;
-    FTK_ASSERT(excerpt->size > 0 && excerpt->bytes[0] <= FORM_KEYS);
+    FTK_ASSERT(excerpt->size > 0 && excerpt->bytes[0] <= FORM_TAILS);
     *exact_out = excerpt->bytes[0] != FORM_ABSENT;
     return true;
 }
 
-/* Write what the leaf answers.  False: that is too long. */
+/* False: the tails are too many, or the leaf ends with them. */
 static bool
-answer_make(const kiln_txn *txn, struct leaf_search search, struct tree_excerpt *excerpt)
+tails_make(struct node leaf, uint32_t pos, kiln_slice prefix, struct tree_excerpt *excerpt)
+{
+    uint8_t key[NODE_KEY_BUFFER];
+
+    excerpt->bytes[0] = FORM_TAILS;
+    for (; pos < node_count(leaf.page); pos++) {
+        const uint32_t key_size = node_key(leaf, pos, key);
+
+        if (key_size < prefix.size || memcmp(key, prefix.data, prefix.size) != 0)
+            return true;
+        const size_t size = key_size - prefix.size;
+
+        if (excerpt->size + size > TAILS_BYTES_MAX)
+            return false;
+        excerpt->bytes[excerpt->size] = (uint8_t)size;
+        memcpy(excerpt->bytes + excerpt->size + 1, key + prefix.size, size);
+        excerpt->size += 1 + size;
+    }
+    return false;
+}
+
+/* Write what the leaf answers.  False: no excerpt can hold that. */
+static bool
+answer_make(const kiln_txn *txn, struct leaf_search search, kiln_slice key,
+            struct tree_excerpt *excerpt)
 {
     const struct node leaf = tree_node(txn, page_ref_id(search.leaf));
     const uint32_t pos = search.pos;
@@ -66,13 +87,9 @@ answer_make(const kiln_txn *txn, struct leaf_search search, struct tree_excerpt 
 
     bytes[0] = FORM_ABSENT;
     excerpt->size = 1;
-    if (excerpt->topic == TOPIC_NEXT && pos + 1 < node_count(leaf.page)) {
-        const uint32_t first = node_key(leaf, pos, bytes + KEYS_AT);
-
-        bytes[0] = FORM_KEYS;
-        ftk_put_le16(bytes + 1, (uint16_t)first);
-        excerpt->size = KEYS_AT + first + node_key(leaf, pos + 1, bytes + KEYS_AT + first);
-    } else if (excerpt->topic == TOPIC_KEY && search.exact) {
+    if (excerpt->topic == TOPIC_PREFIX)
+        return tails_make(leaf, pos, key, excerpt);
+    if (search.exact) {
         node_entry(leaf, pos, &entry);
         if (entry.value_size >= sizeof(excerpt->bytes))
             return false;
@@ -89,7 +106,8 @@ leaf_excerpt_offer(kiln_txn *txn, struct leaf_search search, kiln_slice key,
 {
     struct cache_excerpt excerpt = question_make(search.leaf, scratch->topic, key);
 
-    if (!cache_excerpts_apply(txn->cache, excerpt.page_id) || !answer_make(txn, search, scratch))
+    if (!cache_excerpts_apply(txn->cache, excerpt.page_id) ||
+        !answer_make(txn, search, key, scratch))
         return;
     excerpt.value = scratch->bytes;
     excerpt.value_size = scratch->size;
@@ -105,30 +123,26 @@ leaf_excerpt_entry(const uint8_t *answer, size_t size, struct node_entry *entry_
 }
 
 bool
-tree_only_key(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high, uint8_t *key,
-              uint32_t *size_out)
+tree_tails(kiln_txn *txn, const struct tree *tree, kiln_slice prefix, uint8_t *tails_out,
+           uint32_t *size_out)
 {
     struct tree_excerpt excerpt;
     struct tree_path path;
 
     if (txn->write || tree->height == 0 || !cache_excerpts_are_active(txn->cache))
         return false;
-    excerpt.topic = TOPIC_NEXT;
-    if (low.size > KILN_KEY_MAX || tree_lookup(txn, tree, low, &excerpt, &path) != FTK_OK)
+    excerpt.topic = TOPIC_PREFIX;
+    if (prefix.size > KILN_KEY_MAX || tree_lookup(txn, tree, prefix, &excerpt, &path) != FTK_OK)
         return false;
-    if (path.page[path.depth - 1] != 0)
-        (void)answer_make(txn, leaf_search_of(&path), &excerpt);
+    const bool is_cached = path.page[path.depth - 1] == 0;
+    const bool are_few = is_cached || answer_make(txn, leaf_search_of(&path), prefix, &excerpt);
+
     txn_leave(txn);
-    if (excerpt.bytes[0] != FORM_KEYS)
+    if (!are_few)
         return false;
-
-    const uint8_t *first = excerpt.bytes + KEYS_AT;
-    const uint32_t size = ftk_get_le16(excerpt.bytes + 1);
-
-    if (ftk_bytes_compare(first + size, excerpt.size - KEYS_AT - size, high.data, high.size) < 0)
-        return false;
-    *size_out = ftk_bytes_compare(first, size, high.data, high.size) < 0 ? size : 0;
-    memcpy(key, first, *size_out);
+    FTK_ASSERT(excerpt.bytes[0] == FORM_TAILS && excerpt.size - 1 <= TAILS_BYTES_MAX);
+    *size_out = (uint32_t)excerpt.size - 1;
+    memcpy(tails_out, excerpt.bytes + 1, *size_out);
     return true;
 }
 

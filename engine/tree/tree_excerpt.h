@@ -7,7 +7,7 @@
  *
  *     topic         page   question      answer
  *     TOPIC_KEY     leaf   a key         its small value, its large_ref, or that it is absent
- *     TOPIC_NEXT    leaf   a key         the first two keys of the leaf from it on
+ *     TOPIC_PREFIX  leaf   a prefix      the rest of each key that begins with it, if they are few
  *     TOPIC_VALUE   slab   a large_ref   the whole value, which begins in this slab
  */
 #ifndef ENGINE_TREE_EXCERPT_H
@@ -16,7 +16,7 @@
 #include "cache/cache_excerpts.h"
 #include "engine/tree/tree.h"
 
-enum excerpt_topic { TOPIC_KEY, TOPIC_NEXT, TOPIC_VALUE };
+enum excerpt_topic { TOPIC_KEY, TOPIC_PREFIX, TOPIC_VALUE };
 
 /* The answer of an excerpt.  A search that has one ends with page 0 in the place of its leaf. */
 struct tree_excerpt {
@@ -57,13 +57,18 @@ void leaf_excerpt_offer(kiln_txn *txn, struct leaf_search search, kiln_slice key
 /* The value in the answer for a key that exists.  It points into the answer. */
 void leaf_excerpt_entry(const uint8_t *answer, size_t size, struct node_entry *entry_out);
 
+enum { TAILS_BYTES_MAX = 128 };
+
 /*
- * A shortcut for a reader's lookup in a unique index.  True: [low, high) has at most one key, which
- * is copied to `key`, of NODE_KEY_BUFFER bytes.  *size_out is 0 if it has none.  False: use a
- * cursor, which also reports any error.  It is false at once while the data fits the cache.
+ * A shortcut for a reader's lookup in an index.  A *tail* is what follows the prefix in a key.
+ *
+ * True: *tails_out has the tails of all keys with this prefix in ascending order, each after a byte
+ * with its size.  They take at most TAILS_BYTES_MAX.
+ * False: use a cursor, which also reports any error.  The tails are too many, or may continue in
+ * the next leaf.  It is false at once while the data fits the cache.
  */
-bool tree_only_key(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
-                   uint8_t *key, uint32_t *size_out);
+bool tree_tails(kiln_txn *txn, const struct tree *tree, kiln_slice prefix, uint8_t *tails_out,
+                uint32_t *size_out);
 
 /* A copy of these bytes, with one reference.  errors: FTK_NOMEM. */
 ftk_status excerpt_copy(kiln_txn *txn, const void *bytes, size_t size, struct lent_copy **copy_out);

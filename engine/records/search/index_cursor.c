@@ -8,7 +8,6 @@
  */
 #include "engine/records/search/index_cursor.h"
 
-#include "engine/db/extension_run.h"
 #include "engine/records/codec/keycode.h"
 #include "engine/records/search/records_search.h"
 #include "ftk/mem.h"
@@ -204,19 +203,29 @@ key_is_short_of(const struct index_span *span, const kiln_key *key, bool backwar
                     : index_key_compare(key, &span->start) < 0;
 }
 
-/* True if the span is known to have no other key than *key_out, which may be empty. */
+/* True if cursor->few has all keys of the span. */
 static bool
-only_key_find(kiln_index_cursor *cursor, const struct dict_index *index, kiln_slice *key_out)
+few_find(kiln_index_cursor *cursor, const struct index_move *move)
 {
     const struct index_span *span = &cursor->range->span;
 
-    if ((index->flags & KILN_UNIQUE) == 0 || cursor->range->asked.equal_count < index->part_count)
+    cursor->few_snapshot = 0;
+    if (cursor->range->asked.equal_count == 0)
         return false;
     if (cursor->range->cut) /* the whole text may differ, and the move then steps past its key */
         return false;
-    return extension_cursor_only_key(cursor->below, index->coll,
-                                     (kiln_slice){span->start.data, span->start.size},
-                                     (kiln_slice){span->end.data, span->end.size}, key_out);
+    if (!extension_cursor_few(cursor->below, move->index->coll,
+                              (kiln_slice){span->start.data, span->start.size},
+                              (kiln_slice){span->end.data, span->end.size}, &cursor->few))
+        return false;
+    cursor->few_snapshot = kiln_txn_id(cursor->txn);
+    return true;
+}
+
+static bool
+few_is_current(const kiln_index_cursor *cursor)
+{
+    return cursor->few_snapshot != 0 && cursor->few_snapshot == kiln_txn_id(cursor->txn);
 }
 
 /* A move from this side of `from` reaches the key. */
@@ -246,10 +255,11 @@ key_search(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice 
         from = move->backward ? &span->end : &span->start;
         side = PLACE_BEFORE;
     }
-    if (only_key_find(cursor, move->index, key_out)) {
-        if (key_out->size > 0 && key_is_ahead(*key_out, from, side, move->backward))
-            return FTK_OK;
-        return FTK_ANSWER(FTK_NOTFOUND, "no further entry");
+    if (few_find(cursor, move)) {
+        do
+            rc = extension_few_step(cursor->below, &cursor->few, move->backward, key_out);
+        while (rc == FTK_OK && !key_is_ahead(*key_out, from, side, move->backward));
+        return rc;
     }
     FTK_TRY(move->backward ? kiln_cursor_seek_before(cursor->below, from->data, from->size)
                            : kiln_cursor_seek(cursor->below, from->data, from->size));
@@ -304,6 +314,7 @@ blanks_skip(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice
     index_blank_span(move->index, &blank);
     if (key_is_below(*key_inout, &blank.start) || !key_is_below(*key_inout, &blank.end))
         return rc;
+    cursor->few_snapshot = 0;
     FTK_TRY(move->backward
                 ? kiln_cursor_seek_before(cursor->below, blank.start.data, blank.start.size)
                 : kiln_cursor_seek(cursor->below, blank.end.data, blank.end.size));
@@ -393,14 +404,19 @@ entry_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
 ftk_status
 index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
 {
-    bool steps = cursor->in_step && !move->from_end && extension_cursor_placed(cursor->below);
+    const bool continues = cursor->in_step && !move->from_end;
+    bool steps = continues && extension_cursor_placed(cursor->below);
     kiln_slice key;
     ftk_status rc;
 
     cursor->in_step = false;
     for (;; steps = true) {
-        rc = steps ? extension_cursor_step(cursor->below, move->backward, &key)
-                   : key_search(cursor, move, &key);
+        if (steps)
+            rc = extension_cursor_step(cursor->below, move->backward, &key);
+        else if (continues && few_is_current(cursor))
+            rc = extension_few_step(cursor->below, &cursor->few, move->backward, &key);
+        else
+            rc = key_search(cursor, move, &key);
         if (rc == FTK_OK && move->index->total && key.size > 0 &&
             (uint8_t)(*(const uint8_t *)key.data + 1) <= 1) /* a missing part begins 00 or ff */
             rc = blanks_skip(cursor, move, &key);

@@ -7,14 +7,15 @@
  *      a move that fails changes nothing.  It may lie outside the range: a move begins at the
  *      nearer of the two.
  *   2. `below` has no bounds, for then its steps are the short ones; the range is checked here.
- *      While `in_step`, and it has a position, it is at the key of the place.  Otherwise the next
- *      move searches.
+ *      While `in_step`, and it has a position, it is at the key of the place.  The same holds for
+ *      `few`, while it is of this snapshot.  Otherwise the next move searches.
  *   3. Of the two ranges one is in force.  The other one is where the next is made, and owns no
  *      memory between calls.
  */
 #ifndef ENGINE_INDEX_CURSOR_H
 #define ENGINE_INDEX_CURSOR_H
 
+#include "engine/db/extension_run.h"
 #include "engine/records/search/index_range.h"
 #include "engine/records/search/records_place.h"
 #include "engine/records/search/records_search.h"
@@ -39,6 +40,8 @@ struct kiln_index_cursor {
     struct index_whole whole;  /* the record of the last entry with a truncated text */
     struct index_ahead ahead;
     struct index_place place;
+    struct extension_few few; /* a small range, which was found without placing `below` */
+    uint64_t few_snapshot;    /* its kiln_txn_id; 0: there is none */
     uint8_t text[KILN_KEY_MAX]; /* the texts of the entry given last, decoded */
     struct index_range ranges[2];
 };
