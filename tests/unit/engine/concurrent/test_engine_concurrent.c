@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* KILN_CONCURRENT: what tests/sim/test_concurrent_model.c leaves out. */
-#include <dirent.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -258,19 +257,14 @@ static bool
 open_file_has(const char *text)
 {
     static char bytes[64 << 10];
-    DIR *dir = opendir("/proc/self/fd");
-    const struct dirent *entry;
-    bool has = false;
 
-    REQUIRE(dir != NULL);
-    while (!has && (entry = readdir(dir)) != NULL) {
-        const int descriptor = (int)strtol(entry->d_name, NULL, 10);
-        const ssize_t size = descriptor > 2 ? pread(descriptor, bytes, sizeof(bytes), 0) : 0;
+    for (int descriptor = 3; descriptor < 256; descriptor++) {
+        const ssize_t size = pread(descriptor, bytes, sizeof(bytes), 0);
 
-        has = size > 0 && memmem(bytes, (size_t)size, text, strlen(text)) != NULL;
+        if (size > 0 && memmem(bytes, (size_t)size, text, strlen(text)) != NULL)
+            return true;
     }
-    closedir(dir);
-    return has;
+    return false;
 }
 
 /* Changes of a spooled value, at offsets that are not those of the cipher's blocks. */
