@@ -281,16 +281,19 @@ change_apply(struct batch_step *step, kiln_coll coll, const struct partition_cla
     if (global_find(&step->claims, index) == NULL)
         return FTK_OK;
     FTK_TRY(claim_lock(step, OWNER_SPACE, claim));
-    FTK_TRY(holder_read(step, coll, claim, &holder));
     batch__note(step, (struct batch_note){
                           .kind = BATCH_NOTE_KEY,
                           .collection = {(const uint8_t *)BATCH_CLAIMS, strlen(BATCH_CLAIMS)},
                           .key = partition_claim_key(claim)});
+    if (claim->takes) {
+        rc = kiln_put(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES, claim->id,
+                      sizeof(claim->id), KILN_PUT_INSERT);
+        if (rc != FTK_EXISTS)
+            return rc;
+    }
+    FTK_TRY(holder_read(step, coll, claim, &holder));
     if (!claim->takes && holder == id)
         rc = kiln_delete(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES);
-    else if (claim->takes && holder == 0)
-        rc = kiln_put(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES, claim->id,
-                      sizeof(claim->id), 0);
     else if (claim->takes && holder != id)
         rc = duplicate_refuse(step, index, holder, id);
 out:

@@ -115,10 +115,49 @@ batch__locks_release(struct batch_locks *locks)
     *locks = (struct batch_locks){0};
 }
 
+static struct batch_lock
+lock_read(const uint8_t *at)
+{
+    return (struct batch_lock){ftk_get_le32(at), ftk_get_le32(at + 4), at[8]};
+}
+
+/* Is this lock on a whole space among those that follow the first PART_ITEMS_MAX? */
+static bool
+is_wanted(const struct ftk_buffer *wanted, struct batch_lock lock)
+{
+    for (size_t at = (size_t)PART_ITEMS_MAX * LOCK_BYTES; at < wanted->size; at += LOCK_BYTES)
+        if (ftk_get_le32(wanted->bytes + at) == lock.space && wanted->bytes[at + 8] == lock.flags)
+            return true;
+    return false;
+}
+
+/* Every later lock is compared with each of a part's.  So drop those whose whole space it locks. */
+static void
+covered_drop(struct ftk_buffer *wanted)
+{
+    const size_t items_end = (size_t)PART_ITEMS_MAX * LOCK_BYTES;
+    size_t kept = 0;
+
+    if (wanted->size <= items_end)
+        return;
+    for (size_t at = 0; at < items_end; at += LOCK_BYTES) {
+        struct batch_lock whole = lock_read(wanted->bytes + at);
+
+        whole.flags |= BATCH_LOCK_RANGE;
+        if (is_wanted(wanted, whole))
+            continue;
+        memmove(wanted->bytes + kept, wanted->bytes + at, LOCK_BYTES);
+        kept += LOCK_BYTES;
+    }
+    memmove(wanted->bytes + kept, wanted->bytes + items_end, wanted->size - items_end);
+    wanted->size -= items_end - kept;
+}
+
 ftk_status
 batch__locks_grant(struct batch_locks *locks, struct batch_pending part)
 {
     FTK_REQUIRE(locks->mode == BATCH_PREPARES && part.serial > locks->serial);
+    covered_drop(&locks->wanted);
     if (locks->parts.size + locks->wanted.size > ROW_BYTES_MAX)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition has too many locks");
     FTK_REQUIRE(!locks->drains && locks->split < BATCH_SEALING && !locks->blocked);
@@ -238,19 +277,9 @@ is_held(const struct batch_locks *locks, struct batch_lock lock)
         if (locks->horizon != 0 && part.serial > locks->horizon)
             break;
         for (const uint8_t *at = held.bytes; at < held.bytes + held.size; at += LOCK_BYTES)
-            if (conflicts(lock, (struct batch_lock){ftk_get_le32(at), ftk_get_le32(at + 4), at[8]}))
+            if (conflicts(lock, lock_read(at)))
                 return true;
     }
-    return false;
-}
-
-/* Is this lock on a whole space among those that follow the first PART_ITEMS_MAX? */
-static bool
-is_wanted(const struct ftk_buffer *wanted, struct batch_lock lock)
-{
-    for (size_t at = (size_t)PART_ITEMS_MAX * LOCK_BYTES; at < wanted->size; at += LOCK_BYTES)
-        if (ftk_get_le32(wanted->bytes + at) == lock.space && wanted->bytes[at + 8] == lock.flags)
-            return true;
     return false;
 }
 

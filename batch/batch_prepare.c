@@ -104,9 +104,11 @@ part_store(struct batch_step *step, kiln_coll coll, uint64_t serial)
     ftk_status rc;
 
     FTK_TRY(ftk_buffer_status(chosen));
-    for (size_t at = 0; at < chosen->size; at += CHOSEN_BYTES)
-        FTK_TRY(kiln_container_id_reserve(step->txn, ftk_get_le32(chosen->bytes + at),
-                                          ftk_get_le64(chosen->bytes + at + 4)));
+    for (size_t end = chosen->size; end > 0; end -= CHOSEN_BYTES) { /* the highest ids first */
+        const uint8_t *entry = chosen->bytes + end - CHOSEN_BYTES;
+
+        FTK_TRY(kiln_container_id_reserve(step->txn, ftk_get_le32(entry), ftk_get_le64(entry + 4)));
+    }
     ftk_buffer_clear(row);
     ftk_buffer_u32(row, (uint32_t)(chosen->size / CHOSEN_BYTES));
     ftk_buffer_add(row, chosen->bytes, chosen->size);

@@ -109,18 +109,15 @@ batch_sql_key_missing(void)
 ftk_status
 batch_sql_key_fill(struct batch_step *step, uint64_t id)
 {
-    const kiln_step path = {step->sql_key.field, KILN_EVERY};
+    const kiln_field field = step->sql_key.field;
     kiln_item key;
 
-    if (path.field == 0 || kiln_record_find(step->records[0], path.field, 0, &key) == KILN_OK)
+    if (field == 0 || kiln_record_find(step->records[0], field, 0, &key) == KILN_OK)
         return key_check(step, id, step->records[0]);
     if (!step->sql_key.gives_id || id >= SQL_KEYS_END)
         return batch_sql_key_missing();
-    key = (kiln_item){.field = path.field, .type = KILN_INT, .integer = (int64_t)id};
-    const kiln_edit edit = {
-        .kind = KILN_EDIT_SET, .path_count = 1, .path = &path, .items = &key, .item_count = 1};
-
-    return kiln_record_edit(step->records[0], &edit, 1);
+    key = (kiln_item){.field = field, .type = KILN_INT, .integer = (int64_t)id};
+    return kiln_record_append(step->records[0], &key, 1);
 }
 
 ftk_status

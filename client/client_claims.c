@@ -170,3 +170,56 @@ client__claims_commit(struct client_call *call, struct client_job *job)
     }
     ftk_free((void *)jobs);
 }
+
+/* ---- batches of several partitions ---- */
+
+static ftk_status
+requests_try(struct client_call *call, struct client_request *requests, size_t count,
+             bool *again_out)
+{
+    struct client_commit commit = {.home = requests->partition, .claims = true};
+    const kiln_reply *error = NULL;
+    struct client_job *jobs = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&jobs, count));
+    FTK_TRY(ftk_zalloc_array(sizeof(void *), call->map->partition_count, (void **)&commit.jobs));
+    for (size_t i = 0; i < count; i++) {
+        FTK_ASSERT(commit.jobs[requests[i].partition] == NULL);
+        client__job_of_request(call, &requests[i], &jobs[i]);
+        commit.jobs[requests[i].partition] = &jobs[i];
+    }
+    FTK_TRY(client__commit(call, &commit));
+    if (commit.failed == NULL)
+        goto out;
+    for (size_t i = 0; i < count; i++)
+        requests[i].retired = client__job_is_retired(commit.failed);
+    client__reply_worst(&error, commit.failed->reply);
+    rc = client_reply_status(error);
+out:
+    *again_out = commit.again;
+    for (size_t i = 0; jobs != NULL && i < count; i++)
+        client__job_release(&jobs[i]);
+    ftk_free(jobs);
+    ftk_free((void *)commit.jobs);
+    return rc;
+}
+
+ftk_status
+client__claims_send(struct client_call *call, struct client_request *requests, size_t count)
+{
+    struct ftk_error cause;
+
+    FTK_ASSERT(count > 0);
+    for (unsigned attempts = 0;; attempts++) {
+        bool again;
+        const ftk_status rc = requests_try(call, requests, count, &again);
+
+        if (!again)
+            return rc;
+        ftk_error_copy(&cause, rc);
+        if (!client__back_off(call, attempts))
+            return FTK_FAIL(FTK_TIMEOUT, "the transaction did not commit in time: %.200s",
+                            cause.text);
+    }
+}

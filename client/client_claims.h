@@ -32,6 +32,14 @@ bool client__claims_wanted(const kiln_reply *reply);
  * The job then has the reply that one partition would give.  It is retired if the commit has met
  * a split, also that of an owner. */
 void client__claims_commit(struct client_call *call, struct client_job *job);
+/* As client_send, for client_parts_commit. */
+ftk_status client__claims_send(struct client_call *call, struct client_request *requests,
+                               size_t count);
+
+/* ---- client_exchange.c ---- */
+
+void client__job_of_request(const struct client_call *call, const struct client_request *request,
+                            struct client_job *job_out);
 
 /* ---- client_backfill.c ---- */
 

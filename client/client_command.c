@@ -3,7 +3,7 @@
 #include "client/client_command.h"
 
 #include "client/client_channel.h"
-#include "client/client_internal.h"
+#include "client/client_claims.h"
 #include "client/client_stage.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
@@ -50,9 +50,10 @@ out:
     return rc;
 }
 
-ftk_status
-client_parts_send(kiln_client *client, const kiln_client_call *options,
-                  const struct partition_map *map, struct client_request *requests, size_t count)
+static ftk_status
+parts_run(kiln_client *client, const kiln_client_call *options, const struct partition_map *map,
+          struct client_request *requests, size_t count,
+          ftk_status (*send)(struct client_call *, struct client_request *, size_t))
 {
     struct client_call call;
     uint32_t pinned;
@@ -67,13 +68,27 @@ client_parts_send(kiln_client *client, const kiln_client_call *options,
         request->retired = call.map->partition_count != map->partition_count;
     }
     rc = call.map->partition_count == map->partition_count
-             ? client_send(&call, requests, count)
+             ? send(&call, requests, count)
              : FTK_FAIL(FTK_STATE, "the partitions of the database keep changing");
     if (call.outdated)
         client__map_expire(client);
     client__map_release(&call);
 out:
     return rc;
+}
+
+ftk_status
+client_parts_send(kiln_client *client, const kiln_client_call *options,
+                  const struct partition_map *map, struct client_request *requests, size_t count)
+{
+    return parts_run(client, options, map, requests, count, client_send);
+}
+
+ftk_status
+client_parts_commit(kiln_client *client, const kiln_client_call *options,
+                    const struct partition_map *map, struct client_request *requests, size_t count)
+{
+    return parts_run(client, options, map, requests, count, client__claims_send);
 }
 
 ftk_status

@@ -16,6 +16,11 @@ ftk_status client_map_fetch(kiln_client *client, const kiln_client_call *options
 ftk_status client_parts_send(kiln_client *client, const kiln_client_call *options,
                              const struct partition_map *map, struct client_request *requests,
                              size_t count);
+/* Commit them as one transaction with claims (batch/README.md), each for another partition.  They
+ * get no replies.  All are `retired` if the transaction has met a split, and had no effect. */
+ftk_status client_parts_commit(kiln_client *client, const kiln_client_call *options,
+                               const struct partition_map *map, struct client_request *requests,
+                               size_t count);
 
 /* Append the fields (kiln_field) that the partitions' records of a container have, at any depth and
  * with repetitions.  A table from CREATE TABLE may have none. */

@@ -791,6 +791,28 @@ client__job_run(struct client_call *call, struct client_job *job)
     return client_reply_status(job->reply);
 }
 
+void
+client__job_of_request(const struct client_call *call, const struct client_request *request,
+                       struct client_job *job_out)
+{
+    const bool has_operations =
+        request->writes && (request->command == CLIENT_TXN || request->command == CLIENT_ALTER);
+    const struct batch_operation *operation;
+
+    *job_out = (struct client_job){.command = request->command,
+                                   .partition = request->partition,
+                                   .generation = request->generation,
+                                   .part = {.writes = request->writes},
+                                   .deadline_ms = call->deadline_ms,
+                                   .patience_ms = request->patience_ms};
+    client__part_words(&job_out->part, request->arguments, request->count);
+    for (size_t n = 0;
+         has_operations && n < request->count &&
+         client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
+         n += 1 + operation->arity)
+        job_out->part.operations++;
+}
+
 ftk_status
 client_send(struct client_call *call, struct client_request *requests, size_t count)
 {
@@ -810,24 +832,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
         requests[i].reply = NULL;
     FTK_TRY(FTK_NEW_ARRAY(&jobs, count + 1));
     for (size_t i = 0; i < count; i++) {
-        const struct client_request *request = &requests[i];
-        bool has_operations =
-            request->writes && (request->command == CLIENT_TXN || request->command == CLIENT_ALTER);
-        const struct batch_operation *operation;
-
-        jobs[i] = (struct client_job){.command = request->command,
-                                      .partition = request->partition,
-                                      .generation = request->generation,
-                                      .part = {.writes = request->writes},
-                                      .deadline_ms = call->deadline_ms,
-                                      .patience_ms = request->patience_ms};
-        client__part_words(&jobs[i].part, request->arguments, request->count);
-        for (size_t n = 0;
-             has_operations && n < request->count &&
-             client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
-             n += 1 + operation->arity)
-            jobs[i].part.operations++;
-        backfills |= client__defines_unique(request);
+        client__job_of_request(call, &requests[i], &jobs[i]);
+        backfills |= client__defines_unique(&requests[i]);
         client__exchange_add(&exchange, &jobs[i]);
     }
     if (backfills)

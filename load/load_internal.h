@@ -57,9 +57,10 @@ struct load {
     struct load_request request;
     struct load_sink *sink;
     struct load_input_options options;
-    bool resumable;   /* it writes a mark in each transaction */
-    bool remembers;   /* it writes one at the end of a file */
-    bool untidy;      /* it has rolled back the removal of outdated marks */
+    bool resumable; /* it writes a mark in each transaction */
+    bool remembers; /* it writes one at the end of a file */
+    bool yields;    /* on replicas, it limits the bytes of a batch, so that other writers get in */
+    bool untidy;    /* it has rolled back the removal of outdated marks */
     uint64_t id, run; /* run: for an extent that this run begins */
     struct load_extent extent;
     bool has_extent, in_doubt; /* in doubt: records that the marks count may have been deleted */

@@ -446,7 +446,10 @@ change_check(struct load *load, struct load_file *file)
                         "the last of its %" PRIu64 " stored records was incomplete, and has grown; "
                         "delete those records, and load the file alone with --restart",
                         mark->position.rows);
-    file->may_differ = load__is_done(file) ? guessed : !load->options.several && stopped;
+    /* A user who has not asked for batches would not expect a failed load to leave records. */
+    const bool starts_over = stopped && !load->options.several && !load->yields;
+
+    file->may_differ = load__is_done(file) ? guessed : starts_over;
     file->verifies = true;
     file->unsaved = resized || !load__is_done(file);
     if (resized && !stopped && !guessed && !load__has_content(file) &&

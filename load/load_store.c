@@ -120,6 +120,8 @@ out:
 static bool
 batch_is_full(const struct load *load, uint64_t added)
 {
+    if (load->yields && load->sink->should_commit)
+        return true;
     if (load->batch == 0)
         return false;
     return load->done - load->committed >= load->batch ||
@@ -133,6 +135,7 @@ FTK_INLINE ftk_status
 record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
 {
     load->sink->target.block = NULL;
+    load->sink->target.prepared_record = NULL;
     const ftk_status rc = load->source->next(load->reader, load->sink->txn, record_out, id_out);
 
     if (rc != FTK_OK || *record_out == NULL)

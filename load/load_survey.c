@@ -14,6 +14,9 @@
 #include "load/load_internal.h"
 #include "load/source/input_members.h"
 
+/* A smaller file is one transaction on replicas too. */
+enum { YIELDING_FILE_BYTES = 1 << 20 };
+
 /* Surveys are saved after so much work, which a kill then does not waste, or so much memory. */
 enum { UNSAVED_MS_MAX = 2000, UNSAVED_INPUT_BYTES_MAX = 256 << 20, UNSAVED_BYTES_MAX = 4 << 20 };
 
@@ -147,6 +150,26 @@ repeats_remove(struct load *load)
     return FTK_OK;
 }
 
+/* The caller may have chosen the load's transactions. */
+static bool
+may_yield(const struct load *load)
+{
+    const struct load_sink *sink = load->sink;
+
+    if (sink->cluster == NULL || sink->stores_early || load->request.is_dry_run)
+        return false;
+    return load->request.batch == 0 && sink->outer == NULL && !sink->is_atomic;
+}
+
+/* One file needs marks only if it may take several transactions.  A pipe cannot have any. */
+static bool
+is_resumable_alone(const struct load *load)
+{
+    if (load->request.is_dry_run || load->files->real == NULL)
+        return false;
+    return load->request.batch != 0 || load->sink->stores_early || load->yields;
+}
+
 ftk_status
 load__files_list(struct load *load)
 {
@@ -155,12 +178,14 @@ load__files_list(struct load *load)
     struct load_finder finder = {.found = file_add, .context = load};
     ftk_status rc = FTK_OK;
 
-    load->resumable =
-        !load->request.is_dry_run &&
-        (load->options.several || ((request->batch != 0 || load->sink->stores_early) &&
-                                   is_named(path) && is_lasting_file(path)));
-    if (!load->options.several)
-        return file_add(load, path);
+    load->resumable = load->options.several && !request->is_dry_run;
+    if (!load->options.several) {
+        FTK_TRY(file_add(load, path));
+        load->yields = may_yield(load) && load->files->stamp.size > YIELDING_FILE_BYTES;
+        load->resumable = is_resumable_alone(load);
+        return rc;
+    }
+    load->yields = may_yield(load);
     FTK_TRY(load_files_find(&finder, request->paths, request->path_count));
     if (finder.ignored > 0)
         load__note(load, "%s is not taken for data (%" PRIu64 " in all); name a file to store it",

@@ -182,6 +182,7 @@ struct kiln_sql {
     bool sqlite_defaults;            /* the dialect; false: kiln's */
     bool syncs_rarely;               /* with that, PRAGMA synchronous has asked for KILN_OS */
     enum sql_references foreign_keys;
+    kiln_record *unstored; /* if set, an inserted row is copied here, and is not stored */
     bool is_loading;       /* a row of a load is being inserted */
     bool has_query_only;   /* a statement has named that pragma */
     bool syncs_fully;      /* PRAGMA synchronous has asked for KILN_FULL */

@@ -20,12 +20,14 @@ struct sql_load_runner {
     void *context;
 };
 
-/* Why an INSERT needs other rows, apart from checking its keys. */
+/* Why an INSERT needs other rows, apart from checking that its keys are unique. */
 enum {
     SQL_LOAD_CONFLICTS = 1,
     SQL_LOAD_TRIGGERS = 2,
     SQL_LOAD_PARENTS = 4,
     SQL_LOAD_CHILDREN = 8, /* only for a row that replaces another: it may change their key */
+    SQL_LOAD_KEY = 16,     /* only for a row without its INTEGER PRIMARY KEY: a CHECK reads that */
+    SQL_LOAD_LATER_ROWS = 32, /* a row's parent may be in the same table, and come after it */
 };
 
 /* A process may have several copies of this folder, and a session must stay with its own.
@@ -38,6 +40,7 @@ struct sql_load_calls {
     kiln_status (*use)(kiln_sql *sql, kiln_txn *txn);
 
     uint32_t (*needs)(const struct sql_load *load);
+    kiln_field (*key)(const struct sql_load *load); /* its INTEGER PRIMARY KEY, or 0 */
     /* The type of a column as CREATE TABLE has spelled it, or "".  It is borrowed until `close`. */
     const char *(*declared)(const struct sql_load *load, kiln_field field);
 
@@ -50,6 +53,19 @@ struct sql_load_calls {
      * known. */
     kiln_status (*row)(struct sql_load *load, const kiln_record *record, uint64_t *id_inout,
                        bool replaces);
+    /* Apply the table's rules to a record as `row` does, but store nothing and check no key.
+     * *row_out is borrowed until the next call.  A missing INTEGER PRIMARY KEY stays missing.  The
+     * table must be empty, and have no triggers. */
+    kiln_status (*build)(struct sql_load *load, const kiln_record *record, uint64_t id,
+                         const kiln_record **row_out);
+
+    /* A *fitter* builds the simplest rows without a session, so any one thread may use it.  It
+     * outlives the load, and `close` frees it.  NULL: the table has no such rows, or no memory. */
+    struct sql_load *(*fitter_open)(const struct sql_load *load);
+    /* From the items of a record without an id to those of its row, which are borrowed until the
+     * next call.  False: the record needs `build`. */
+    bool (*fit)(struct sql_load *fitter, const kiln_item **items_inout, size_t *count_inout);
+
     const char *(*error)(const kiln_sql *sql);
 };
 

@@ -13,6 +13,15 @@
 
 #include "load/base/load_columns.h"
 
+/* Does the part of a sink's work on a record that needs no transaction.  It belongs to one thread
+ * at a time, and may outlive the sink. */
+struct load_preparer {
+    /* It appends nothing if it leaves the record to the sink. */
+    void (*prepare)(struct load_preparer *preparer, const kiln_record *record,
+                    struct ftk_buffer *bytes);
+    void (*close)(struct load_preparer *preparer);
+};
+
 /* The container that a load fills.  The loader sets it up, and the sources pass it on. */
 struct load_target {
     kiln_container container;
@@ -26,9 +35,14 @@ struct load_target {
 
     bool takes_blocks;           /* so a reader should prepare them (records_block.h) */
     struct records_block *block; /* the reader sets it when it returns a record of one */
+    /* Likewise, a reader sets these when it returns a record that a preparer has taken. */
+    const kiln_record *prepared_record;
+    struct ftk_span prepared;
 
     /* These may be NULL. */
     void *context;
+    /* A preparer for records without an id.  NULL: there is none at present. */
+    struct load_preparer *(*preparer_open)(void *context);
     /* The type of a table's column as CREATE TABLE has spelled it, or "". */
     const char *(*declared)(void *context, kiln_field field);
     /* Make the transaction know which fields the other containers use. */

@@ -318,6 +318,31 @@ out:
     return rc;
 }
 
+struct load_outline
+load_outline_of(const kiln_item *items, size_t count, kiln_field key)
+{
+    struct load_outline outline = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        outline.size += ITEM_HEAD_BYTES + items[i].data.size;
+        if (items[i].type == KILN_MARK) {
+            outline.has_marks = true;
+        } else if (items[i].depth == 0 && items[i].field == key) {
+            outline.key = &items[i];
+            outline.key_count++;
+        }
+    }
+    return outline;
+}
+
+uint32_t
+load_slot_of(const kiln_item *key, uint32_t slots)
+{
+    if (key->type == KILN_TEXT || key->type == KILN_BYTES)
+        return partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots);
+    return partition_of_integer(key->integer, slots);
+}
+
 static ftk_status
 key_check(struct load_sender *sender, const kiln_item *key, size_t count, uint64_t id)
 {
@@ -327,9 +352,7 @@ key_check(struct load_sender *sender, const kiln_item *key, size_t count, uint64
     if (count != 1)
         return FTK_FAIL(FTK_CONSTRAINT, "the partition key '%.64s' needs one value, but has %zu",
                         sender->key_name, count);
-    sender->slot = key->type == KILN_TEXT || key->type == KILN_BYTES
-                       ? partition_of_key((struct ftk_span){key->data.data, key->data.size}, slots)
-                       : partition_of_integer(key->integer, slots);
+    sender->slot = load_slot_of(key, slots);
     if (id == 0 || partition_map_of_id(map, sender->slot) == partition_map_of_id(map, id))
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
@@ -343,26 +366,18 @@ key_check(struct load_sender *sender, const kiln_item *key, size_t count, uint64
 ftk_status
 load_sender_check(struct load_sender *sender, const kiln_record *record, uint64_t id)
 {
-    const kiln_item *items, *key = NULL;
-    uint64_t size = 0;
-    size_t keys = 0;
     ftk_status rc;
 
     if (id > INT64_MAX)
         return FTK_FAIL(FTK_INVALID, "an id in a partitioned database is at most %" PRId64,
                         INT64_MAX);
     FTK_TRY(batch_items_take(record, &sender->items));
-    items = (const void *)sender->items.bytes;
-    for (size_t i = 0; i < sender->items.size / sizeof(*items); i++) {
-        size += ITEM_HEAD_BYTES + items[i].data.size;
-        if (items[i].depth == 0 && items[i].type != KILN_MARK && items[i].field == sender->key) {
-            key = &items[i];
-            keys++;
-        }
-    }
-    FTK_TRY(load_size_check(size));
+    const struct load_outline outline = load_outline_of(
+        (const void *)sender->items.bytes, sender->items.size / sizeof(kiln_item), sender->key);
+
+    FTK_TRY(load_size_check(outline.size));
     if (sender->key != 0)
-        rc = key_check(sender, key, keys, id);
+        rc = key_check(sender, outline.key, outline.key_count, id);
 out:
     return rc;
 }

@@ -117,6 +117,18 @@ ftk_status load_sender_alter(struct load_sender *sender, bool is_internal);
 
 /* ---- items ---- */
 
+/* What decides how a record is sent. */
+struct load_outline {
+    uint64_t size;        /* an upper bound, in a request */
+    const kiln_item *key; /* a value of the partition key */
+    size_t key_count;
+    bool has_marks;
+};
+
+/* `key` is the partition key, or 0. */
+struct load_outline load_outline_of(const kiln_item *items, size_t count, kiln_field key);
+uint32_t load_slot_of(const kiln_item *key, uint32_t slots);
+
 /* `key_name` is the container's partition key, or empty. */
 ftk_status load_sender_aim(struct load_sender *sender, kiln_txn *txn, kiln_container container,
                            const char *key_name);

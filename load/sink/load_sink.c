@@ -59,8 +59,8 @@ declared_of(void *context, kiln_field field)
     return sink->sql_calls->declared(sink->table, field);
 }
 
-static ftk_status
-row_store(struct load_sink *sink, const kiln_record *record, uint64_t *id_inout, bool replaces)
+static void
+given_update(struct load_sink *sink)
 {
     const struct load_target *target = &sink->target;
 
@@ -68,7 +68,21 @@ row_store(struct load_sink *sink, const kiln_record *record, uint64_t *id_inout,
         sink->sql_calls->given(sink->table, (const void *)target->given.bytes,
                                target->given.size / sizeof(kiln_field), target->is_lenient);
     sink->given_fits = target->fits;
+}
+
+static ftk_status
+row_store(struct load_sink *sink, const kiln_record *record, uint64_t *id_inout, bool replaces)
+{
+    given_update(sink);
     return checked(sink, sink->sql_calls->row(sink->table, record, id_inout, replaces));
+}
+
+ftk_status
+sink__row_build(struct load_sink *sink, const kiln_record *record, uint64_t id,
+                const kiln_record **row_out)
+{
+    given_update(sink);
+    return checked(sink, sink->sql_calls->build(sink->table, record, id, row_out));
 }
 
 /* ---- transactions ---------------------------------------------------------------------------- */
@@ -137,6 +151,7 @@ load_sink_commit(struct load_sink *sink, uint64_t count)
     if (rc != FTK_OK)
         return rc;
     rc = sink->host.commit(sink->host.context, count);
+    sink->should_commit = false;
     sink->txn = NULL;
     return rc;
 }

@@ -65,10 +65,11 @@ struct load_sink {
     const bool *failed;           /* a request has failed; may be NULL */
     bool wants_lines;             /* the loader then sets `line` and `unit` before every record */
     uint64_t line;
-    const char *unit; /* such as "line" or "row" */
-    uint64_t digest;  /* the loader's, of the records before this one; it is set with `line` */
-    bool is_full;     /* the loader must call load_sink_drain before the next record */
-    uint64_t count;   /* in a cluster: the container's records, at the start or the last claim */
+    const char *unit;   /* such as "line" or "row" */
+    uint64_t digest;    /* the loader's, of the records before this one; it is set with `line` */
+    bool is_full;       /* the loader must call load_sink_drain before the next record */
+    bool should_commit; /* a larger transaction would keep other writers of replicas waiting */
+    uint64_t count;     /* in a cluster: the container's records, at the start or the last claim */
     struct ftk_buffer retyped; /* the columns whose type partitions have changed: " 'a' 'b'" */
 
     kiln_db *db;   /* NULL until the first transaction */

@@ -6,9 +6,10 @@
  * inserts the rows of a table.  With partitions, records are sent at once, and commit separately.
  * Those of an atomic load are held back, and commit together.
  *
- * There, a row of a table is first inserted into the mirror's, which applies its defaults, types and
- * checks.  The partitions check the unique indexes.  Triggers, foreign keys and ON CONFLICT need the
- * stored rows, so such a table gets its rows through a SQL session (sink_session.c).
+ * There, the command builds each row of a table: it applies the defaults, types and checks.  The
+ * partitions generate missing keys, and check the unique indexes.  Triggers, foreign keys and
+ * ON CONFLICT need the stored rows, so such a table gets its rows through a SQL session
+ * (sink_session.c).
  */
 #include <strings.h>
 
@@ -23,26 +24,48 @@
 /* ---- records --------------------------------------------------------------------------------- */
 
 static ftk_status
-record_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
+sender_aim(struct sink_cluster *cluster)
 {
     const struct load_sink *sink = cluster->sink;
     struct load_sender *to = &cluster->to;
+
+    if (to->container != 0)
+        return FTK_OK;
+    const struct partition_container *own =
+        partition_container_find(&to->schema, load_text(sink->name));
+
+    to->copies = sink->target.is_table; /* SQL has checked its rows */
+    return load_sender_aim(
+        to, sink->txn, sink->target.container,
+        own != NULL && own->key != 0 ? partition_field_of(&to->schema, own->key)->name : "");
+}
+
+static ftk_status
+record_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
+{
+    struct load_sender *to = &cluster->to;
     ftk_status rc;
 
-    if (to->container == 0) {
-        const struct partition_container *own =
-            partition_container_find(&to->schema, load_text(sink->name));
-
-        FTK_TRY(load_sender_aim(
-            to, sink->txn, sink->target.container,
-            own != NULL && own->key != 0 ? partition_field_of(&to->schema, own->key)->name : ""));
-    }
-    to->copies = sink->target.is_table; /* SQL has checked the row */
+    FTK_TRY(sender_aim(cluster));
     FTK_TRY(load_sender_check(to, record, id));
     FTK_TRY(sink__schema_send(cluster));
-    rc = load_sender_record(to, sink->txn, id, replaces);
+    rc = load_sender_record(to, cluster->sink->txn, id, replaces);
 out:
     return rc;
+}
+
+/* Has a reader's thread done the work of record_send?  It has used the mirror's numbers, which a
+ * pending change of the schema may show to be wrong. */
+static bool
+is_routed(const struct sink_cluster *cluster, const kiln_record *record, uint64_t id)
+{
+    const struct load_sink *sink = cluster->sink;
+
+    if (sink->target.prepared_record != record || id != 0 || !cluster->to.has_file)
+        return false;
+    if (cluster->to.container == 0 || cluster->to.renumbers)
+        return false;
+    return !sink__has_changes(&cluster->known, sink);
 }
 
 /* ---- rows of tables -------------------------------------------------------------------------- */
@@ -64,63 +87,71 @@ has_column(kiln_txn *txn, const kiln_record *record, const struct partition_fiel
     return false;
 }
 
-/* An INTEGER PRIMARY KEY gives the id of cluster->row.  One that the mirror has generated is
- * removed, so that the partition chooses it. */
+/* If the default differed between runs, the row would be in two partitions. */
 static ftk_status
-key_adapt(struct sink_cluster *cluster, kiln_txn *txn, kiln_field field, const kiln_record *given,
-          uint64_t *id_inout)
+default_check(struct sink_cluster *cluster, const kiln_record *record)
 {
-    const kiln_step path = {field, KILN_EVERY};
-    const kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
+    const struct partition_schema *schema = &cluster->to.schema;
+    const struct partition_container *table = cluster->table;
+
+    if (table->key == 0 || !cluster->to.has_file)
+        return FTK_OK;
+    const struct partition_field *key = partition_field_of(schema, table->key);
+
+    if (has_column(cluster->sink->txn, record, key) || batch_sql_default_is_fixed(schema, table))
+        return FTK_OK;
+    return FTK_FAIL(FTK_UNSUPPORTED,
+                    "the partition key '%.64s' has only its default, so the load could not "
+                    "continue after a kill; add that column, or load from a pipe",
+                    key->name);
+}
+
+/* An INTEGER PRIMARY KEY gives the row's id.  Without one, the partition chooses both. */
+static ftk_status
+id_take(const struct sink_cluster *cluster, const kiln_record *row, uint64_t *id_inout)
+{
+    const kiln_field field = cluster->table->id_field;
     kiln_item key;
 
-    if (*id_inout == 0 && !has_column(txn, given, partition_field_of(&cluster->to.schema, field)))
-        return kiln_record_edit(cluster->row, &edit, 1);
-    if (kiln_record_find(cluster->row, field, 0, &key) != KILN_OK ||
-        (*id_inout = partition_id_of_key(key.integer)) == 0)
+    if (cluster->needed_key != 0 && kiln_record_find(row, cluster->needed_key, 0, &key) != KILN_OK)
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "the row lacks its INTEGER PRIMARY KEY; on partitions, a load into this "
+                        "table must give that column in all rows, or in none");
+    if (field == 0 || kiln_record_find(row, field, 0, &key) != KILN_OK)
+        return FTK_OK;
+    if ((*id_inout = partition_id_of_key(key.integer)) == 0)
         return FTK_FAIL(FTK_CONSTRAINT, "in a partitioned database, an INTEGER PRIMARY KEY lies "
                                         "between -2^62 and 2^62");
     return FTK_OK;
 }
 
-/* The mirror's table has the row, and is emptied again. */
 static ftk_status
 row_send(struct sink_cluster *cluster, const kiln_record *record, uint64_t id, bool replaces)
 {
-    const struct partition_schema *schema = &cluster->to.schema;
-    const kiln_container container = cluster->sink->target.container;
-    const struct partition_container *table = partition_container_of(schema, container);
-    kiln_txn *txn = cluster->sink->txn;
-    kiln_record_cursor *cursor = NULL;
-    uint64_t stored = 0;
+    const kiln_record *row;
     ftk_status rc;
 
-    FTK_TRY(kiln_record_cursor_open(txn, container, 0, &cursor));
-    rc = kiln_record_cursor_next(cursor, &stored, cluster->row);
-    if (rc == FTK_NOTFOUND) { /* by ON CONFLICT IGNORE */
-        rc = cluster->to.has_file ? sink__rounds_add(&cluster->to, SINK_ROW_NONE, 0, load_text(""))
-                                  : FTK_OK;
-        goto out;
-    }
-    FTK_TRY(rc);
-    const bool lacks_key =
-        table->key != 0 && !has_column(txn, record, partition_field_of(schema, table->key));
-
-    /* If the default differed between runs, the row would be in two partitions. */
-    if (lacks_key && cluster->to.has_file && !batch_sql_default_is_fixed(schema, table))
-        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
-                         "the partition key '%.64s' has only its default, so the load could not "
-                         "continue after a kill; add that column, or load from a pipe",
-                         partition_field_of(schema, table->key)->name));
-    if (table->id_field != 0)
-        FTK_TRY(key_adapt(cluster, txn, table->id_field, record, &id));
-    FTK_TRY(record_send(cluster, cluster->row, id, replaces));
-    const bool was_exempt = kiln_txn_exempt(txn, true);
-    rc = kiln_record_delete(txn, container, stored);
-    (void)kiln_txn_exempt(txn, was_exempt);
+    FTK_TRY(sink__row_build(cluster->sink, record, id, &row));
+    FTK_TRY(id_take(cluster, row, &id));
+    FTK_TRY(default_check(cluster, record));
+    rc = record_send(cluster, row, id, replaces);
 out:
-    kiln_record_cursor_close(cursor);
     return rc;
+}
+
+/* A partition generates a key that is the record's id, and applies no CHECK to it.  Any other key
+ * that the first file lacks needs a session. */
+static ftk_status
+path_choose(struct sink_cluster *cluster)
+{
+    const struct load_sink *sink = cluster->sink;
+
+    cluster->has_path = true;
+    if (cluster->needed_key == 0 || cluster->session != NULL)
+        return FTK_OK;
+    if (load_field_among(&sink->target.listed, cluster->needed_key) != NULL)
+        return FTK_OK;
+    return sink__session_open(cluster);
 }
 
 /* ---- the sink -------------------------------------------------------------------------------- */
@@ -129,10 +160,14 @@ ftk_status
 sink__cluster_start(struct sink_cluster *cluster)
 {
     const struct load_sink *sink = cluster->sink;
-    uint32_t needs = sink->needs;
+    uint32_t needs = sink->needs & ~(uint32_t)(SQL_LOAD_KEY | SQL_LOAD_LATER_ROWS);
 
     if (!sink->stores_early || sink->table == NULL || sink->is_dry_run)
         return FTK_OK;
+    cluster->table = partition_container_of(&cluster->to.schema, sink->target.container);
+    FTK_REQUIRE(cluster->table != NULL);
+    if ((sink->needs & SQL_LOAD_KEY) != 0 || cluster->table->id_field == 0)
+        cluster->needed_key = sink->sql_calls->key(sink->table);
     if (!sink->replaces)
         needs &= ~(uint32_t)SQL_LOAD_CHILDREN;
     if (sink->ignores_references)
@@ -154,12 +189,17 @@ sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uin
     cluster->to.line = sink->line;
     cluster->to.unit = sink->unit;
     sink->line = 0;
+    if (is_routed(cluster, record, id))
+        return sink__routed_add(cluster, sink->target.prepared);
     if (sink->table == NULL)
         return record_send(cluster, record, id, replaces);
+    if (!cluster->has_path)
+        FTK_TRY(path_choose(cluster));
     if (cluster->session != NULL)
         return sink__session_store(cluster, record, id, replaces);
-    rc = sink__store_here(sink, record, id, replaces);
-    return rc == FTK_OK ? row_send(cluster, record, id, replaces) : rc;
+    rc = row_send(cluster, record, id, replaces);
+out:
+    return rc;
 }
 
 /* The types are only a hint, so in partitions they need not commit with the records. */
@@ -273,6 +313,8 @@ load_sink_place(struct load_sink *sink, const struct load_place *place)
     ftk_status rc = FTK_OK;
 
     if (sink->stores_early) {
+        if (place != NULL && !cluster->has_path)
+            FTK_TRY(path_choose(cluster));
         /* A load that continues after a kill no longer knows which columns were new. */
         if (place != NULL && sink->target.has_arrow_types && !cluster->to.holds) {
             FTK_TRY(queue_flush(cluster));
@@ -296,7 +338,6 @@ sink__cluster_close(struct sink_cluster *cluster)
     load_sender_release(&cluster->to);
     load_spool_release(&cluster->spool);
     sink__rows_release(&cluster->rows);
-    kiln_record_free(cluster->row);
     ftk_buffer_release(&cluster->known.columns);
     ftk_buffer_release(&cluster->added);
     ftk_buffer_release(&cluster->head_open);
@@ -322,7 +363,6 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
                                          .timeout_ms = sink->call.timeout_ms};
     FTK_TRY(sink__mirror_open(sink));
     FTK_TRY(load_sender_open(&cluster->to));
-    FTK_TRY(kiln_record_new(&cluster->row));
     rc = load_sender_schema_fetch(&cluster->to);
     FTK_TRY(rc == FTK_STATE ? FTK_OK : rc); /* it has no partitions */
     sink->stores_early = cluster->to.map.partitioned;
@@ -335,6 +375,7 @@ load_sink_connect(struct load_sink *sink, bool has_marks)
         cluster->to.holds = sink->is_atomic;
         sink->failed = &cluster->to.failed;
         sink->target.users_learn = sink__users_learn;
+        sink->target.preparer_open = sink__router_open;
     }
     FTK_TRY(sink__schema_fetch(cluster, has_marks));
     FTK_TRY(has_marks ? sink__progress_fetch(cluster) : sink__count_fetch(cluster));

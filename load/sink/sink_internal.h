@@ -20,6 +20,9 @@ ftk_status sink__mirror_filled(struct load_sink *sink);
 /* Store a record in sink->txn. */
 ftk_status sink__store_here(struct load_sink *sink, const kiln_record *record, uint64_t id,
                             bool replaces);
+/* The row that the table's rules make of a record; see sql_load_calls.build. */
+ftk_status sink__row_build(struct load_sink *sink, const kiln_record *record, uint64_t id,
+                           const kiln_record **row_out);
 ftk_status sink__table_open(struct load_sink *sink);
 ftk_status sink__table_close(struct load_sink *sink);
 
@@ -108,7 +111,10 @@ struct sink_cluster {
     struct ftk_buffer added; /* numbers (4) of the fields that the load has given the container */
     bool has_defined;        /* it has sent a schema change */
     bool knows_users;        /* of the shared fields */
-    kiln_record *row;        /* of a table */
+    const struct partition_container
+        *table;            /* in `to.schema`; NULL: it is none from CREATE TABLE */
+    kiln_field needed_key; /* an INTEGER PRIMARY KEY that only a session can generate, or 0 */
+    bool has_path;         /* it is decided whether there is a session */
     struct sink_session *session; /* it stores the rows of a table that needs the partitions' SQL */
     uint32_t tag;                 /* the container's id; 0: not known yet */
     struct ftk_buffer head_open, heads_ended; /* keys and values; the next commit deletes those */
@@ -129,6 +135,10 @@ ftk_status sink__rows_add(struct sink_cluster *cluster, const kiln_record *recor
                           bool replaces);
 ftk_status sink__rows_end(struct sink_cluster *cluster, struct ftk_span witness);
 void sink__rows_release(struct sink_rows *rows);
+
+/* sink_routes.c.  The first is load_target.preparer_open.  The second queues a prepared row. */
+struct load_preparer *sink__router_open(void *sink);
+ftk_status sink__routed_add(struct sink_cluster *cluster, struct ftk_span prepared);
 
 /* sink_session.c.  The rows that are stored wait in a queue, which a flush commits. */
 struct sink_file;

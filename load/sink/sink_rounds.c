@@ -5,6 +5,9 @@
  * A *round* is a run of consecutive rows of one file.  Each partition gets its rows and its new
  * tally (sink_tallies.h) in one transaction, its *part*.  A thread sends one round while the
  * loader fills the next.  After a split, it claims the tallies again and divides the round again.
+ *
+ * With a global unique index, each part has claims in all partitions.  The parts of a round are
+ * then one transaction, so that they do not wait for each other's locks.
  */
 #include <inttypes.h>
 
@@ -12,6 +15,7 @@
 #include "ftk/thread.h"
 #include "load/base/kiln_value.h"
 #include "load/sink/sink_tallies.h"
+#include "protocol/partitions/partition_claim.h"
 
 enum {
     PART_BYTES = 1 << 20,
@@ -56,6 +60,7 @@ struct sink_rounds {
     struct round filling;
     size_t *costs; /* of the parts of `filling`, by sender->map */
     size_t part_bytes;
+    bool has_claims;
 
     /* These belong to the thread while it runs. */
     struct ftk_thread thread;
@@ -206,13 +211,13 @@ round_try(struct sink_rounds *rounds, bool *split_out)
     *split_out = false;
     if (rc != FTK_OK || count == 0)
         return rc;
-    rc = client_parts_send(tallies->ledger.client, &tallies->ledger.options, &tallies->map,
-                           rounds->requests, count);
+    rc = (rounds->has_claims ? client_parts_commit : client_parts_send)(
+        tallies->ledger.client, &tallies->ledger.options, &tallies->map, rounds->requests, count);
     for (struct client_request *at = rounds->requests; at < rounds->requests + count; at++) {
         struct sink_tally *tally = &tallies->tallies[at->partition];
 
         *split_out |= at->retired;
-        if (at->reply != NULL && at->reply->status == KILN_OK) {
+        if (rc == FTK_OK || (at->reply != NULL && at->reply->status == KILN_OK)) {
             FTK_ASSERT(tally->next < round->first + round->count);
             tally->next = round->first + round->count;
             memcpy(tally->value, rounds->parts[at->partition].tally, sizeof(tally->value));
@@ -398,11 +403,10 @@ rounds_open(struct load_sender *sender, const char *name)
     FTK_TRY(FTK_NEW(&rounds));
     sender->rounds = rounds;
     rounds->container = name;
-    rounds->part_bytes = PART_BYTES;
     for (uint32_t i = 0; container != NULL && i < schema->index_count; i++)
-        if (schema->indexes[i].container == container->id && schema->indexes[i].unique &&
-            !partition_index_is_local(schema, &schema->indexes[i]))
-            rounds->part_bytes = CLAIMING_PART_BYTES;
+        if (schema->indexes[i].container == container->id)
+            rounds->has_claims |= partition_index_is_global(schema, &schema->indexes[i]);
+    rounds->part_bytes = rounds->has_claims ? CLAIMING_PART_BYTES : PART_BYTES;
     FTK_TRY(FTK_NEW_ARRAY(&rounds->costs, sender->map.partition_count));
     FTK_TRY(FTK_NEW_ARRAY(&rounds->parts, PARTITIONS_MAX));
     rc = FTK_NEW_ARRAY(&rounds->requests, PARTITIONS_MAX);

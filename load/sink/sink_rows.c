@@ -13,6 +13,8 @@
 
 /* With so many fields that they fill a batch, the records still get most of the bytes. */
 enum { RECORDS_PER_HEAD = 4 };
+/* A leader stores this much in a fraction of a second, for which it holds the writer lock. */
+enum { COMMIT_BYTES = 8 << 20 };
 
 struct named_field {
     kiln_field number;
@@ -127,6 +129,17 @@ out:
     return rc;
 }
 
+/* A row's parent must come before the end of its transaction. */
+static bool
+should_commit(const struct sink_cluster *cluster)
+{
+    const struct load_sink *sink = cluster->sink;
+
+    if ((sink->needs & SQL_LOAD_LATER_ROWS) != 0 && !sink->ignores_references)
+        return false;
+    return cluster->spool.file != NULL && ftk_temp_size(cluster->spool.file) >= COMMIT_BYTES;
+}
+
 static ftk_status
 operation_end(struct sink_cluster *cluster, struct ftk_span witness)
 {
@@ -142,6 +155,7 @@ operation_end(struct sink_cluster *cluster, struct ftk_span witness)
     ftk_buffer_clear(&rows->entries);
     ftk_buffer_clear(&rows->types);
     rows->is_open = false;
+    cluster->sink->should_commit = should_commit(cluster);
     return rc;
 }
 

@@ -304,6 +304,23 @@ out:
     return rc;
 }
 
+/* Without memory, the sink does that work itself. */
+static void
+rows_hand_over(struct input_chunk *chunk)
+{
+    struct ftk_buffer *bytes = &chunk->prepared;
+
+    ftk_buffer_clear(bytes);
+    for (size_t i = 0; i < chunk->row_count; i++) {
+        struct input_row *row = row_at(chunk, i);
+
+        row->prepared_offset = bytes->size;
+        if (row->id == 0)
+            chunk->preparer->prepare(chunk->preparer, row->record, bytes);
+        row->prepared_size = bytes->failed ? 0 : bytes->size - row->prepared_offset;
+    }
+}
+
 /* Parse until the end of the text, an error, or ROWS_MAX converted records.  After an error
  * chunk->at is still before the record that has it.  FTK_CORRUPT stands for invalid UTF-8. */
 static void
@@ -342,8 +359,8 @@ records_parse(struct input_chunk *chunk, bool surveys)
         }
         chunk->records++;
         if (!surveys)
-            *row_at(chunk, chunk->row_count++) =
-                (struct input_row){chunk->record, chunk->id, offset_of(chunk, chunk->start)};
+            *row_at(chunk, chunk->row_count++) = (struct input_row){
+                .record = chunk->record, .id = chunk->id, .offset = offset_of(chunk, chunk->start)};
         rows_move(chunk);
     }
 out:
@@ -351,6 +368,8 @@ out:
         ftk_error_copy(&chunk->error, rc == FTK_NOMEM ? input__too_long(input, rc) : rc);
         chunk->at = before;
     }
+    if (chunk->preparer != NULL)
+        rows_hand_over(chunk);
 }
 
 static void
@@ -373,8 +392,8 @@ chunk_parse(struct input_chunk *chunk)
 static void
 chunk_reset(struct input_chunk *chunk)
 {
-    struct ftk_buffer *buffers[] = {&chunk->text, &chunk->scratch, &chunk->unescaped, &chunk->group,
-                                    &chunk->offsets};
+    struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
+                                    &chunk->group, &chunk->offsets, &chunk->prepared};
 
     for (size_t i = 0; i < chunk->row_count; i++) {
         struct input_row *row = row_at(chunk, i);
@@ -521,6 +540,14 @@ takes_blocks(const struct load_input *input)
     return input->target != NULL && input->target->takes_blocks;
 }
 
+static struct load_preparer *
+preparer_open(const struct load_target *target)
+{
+    if (target == NULL || target->preparer_open == NULL)
+        return NULL;
+    return target->preparer_open(target->context);
+}
+
 static void
 chunk_submit(struct load_input *input, struct input_chunk *chunk, bool surveys)
 {
@@ -529,6 +556,8 @@ chunk_submit(struct load_input *input, struct input_chunk *chunk, bool surveys)
     chunk_reset(chunk);
     records_block_reset(&chunk->block, prepares ? &input->blocks : NULL,
                         chunk->task.first_item + chunk->task.items);
+    if (!surveys && chunk->preparer == NULL)
+        chunk->preparer = preparer_open(input->target);
     chunk->number = input->submitted++;
     chunk->is_parsed = false;
     chunk->input = input;
@@ -655,7 +684,7 @@ input__chunks_release(struct load_input *input)
          chunk++) {
         struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
                                         &chunk->group, &chunk->cells,   &chunk->shadowed,
-                                        &chunk->rows,  &chunk->offsets};
+                                        &chunk->rows,  &chunk->offsets, &chunk->prepared};
 
         for (size_t i = 0; i < chunk->rows.size / sizeof(struct input_row); i++)
             kiln_record_free(row_at(chunk, i)->record);
@@ -663,6 +692,8 @@ input__chunks_release(struct load_input *input)
             ftk_buffer_release(buffers[i]);
         input__fields_release(&chunk->fields);
         records_block_release(&chunk->block);
+        if (chunk->preparer != NULL)
+            chunk->preparer->close(chunk->preparer);
     }
     records_plan_release(input->blocks.plan);
 }
@@ -849,6 +880,11 @@ load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **rec
 
         FTK_PREFETCH(row[PREFETCH_ROWS_FAR].record);
         kiln_walk_begin(&ahead, row[PREFETCH_ROWS].record); /* prefetches its contents */
+    }
+    if (chunk->preparer != NULL && row->prepared_size > 0) {
+        input->target->prepared_record = row->record;
+        input->target->prepared =
+            (struct ftk_span){chunk->prepared.bytes + row->prepared_offset, row->prepared_size};
     }
     *record_out = row->record;
     *id_out = row->id;

@@ -263,6 +263,7 @@ struct input_row {
     kiln_record *record;
     uint64_t id;
     size_t offset;
+    size_t prepared_offset, prepared_size; /* if its chunk has a preparer; size 0: it has left it */
 };
 
 /* Whole records of the input, and everything that a thread needs to parse them. */
@@ -296,6 +297,8 @@ struct input_chunk {
     struct ftk_buffer offsets;  /* of size_t, for each of those */
     struct ftk_buffer rows;     /* of struct input_row: the others.  Their records are reused */
     size_t row_count, rows_given;
+    struct load_preparer *preparer; /* owned; may be NULL */
+    struct ftk_buffer prepared;     /* what it has made of `rows` */
     struct ftk_error error;
     struct input_place span; /* of the end, if the text started at line 1, column 1 */
 };

@@ -22,6 +22,9 @@ enum verb { INSERT, INSERT_WITH_ID, UPDATE };
 
 struct cell {
     kiln_field field;
+    /* A copy for direct rows.  It may outlive the table, so they follow none of its pointers. */
+    struct sql_column column;
+    bool is_key;           /* it is the INTEGER PRIMARY KEY */
     bool is_given;         /* by the input, so that a missing value is NULL */
     const kiln_item *item; /* the first in the record; NULL: it lacks the column */
     kiln_datum value;
@@ -30,9 +33,9 @@ struct cell {
 };
 
 struct sql_load {
-    kiln_sql *sql;
+    kiln_sql *sql; /* NULL in a fitter */
     struct sql_load_runner runner;
-    struct sql_table *table; /* referenced */
+    struct sql_table *table; /* referenced; NULL in a fitter */
     struct cell *cells;      /* one for each visible column */
     uint32_t count;
     struct cell *known[CELLS_KNOWN]; /* the last that was found, by its field's number */
@@ -92,7 +95,9 @@ table_take(struct sql_load *load, const char *name)
     if (load->cells == NULL || load->row == NULL || load->values == NULL || load->form == NULL)
         SQL_TRY(sql_no_memory(sql));
     for (uint32_t i = 0; i < load->count; i++)
-        load->cells[i].field = table->columns[i].path[0];
+        load->cells[i] = (struct cell){.field = table->columns[i].path[0],
+                                       .column = table->columns[i],
+                                       .is_key = (int)i == table->key_column};
     SQL_KILN(sql, kiln_record_new(&load->record));
 
     const struct sql_rules *rules = table->rules;
@@ -207,6 +212,46 @@ may_orphan(struct sql_table *table)
     return false;
 }
 
+static bool
+names_key(const struct sql_table *table, struct sql_span expression)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(expression.text);
+         at.kind != SQL_END && at.text < expression.end; at = sql_token_after(at)) {
+        const int column = sql_token_name(at, name) ? sql_column_find(table, name) : -1;
+
+        if (column >= 0 && (column == table->key_column || table->columns[column].alias))
+            return true;
+    }
+    return false;
+}
+
+static bool
+checks_read_key(const struct sql_table *table)
+{
+    struct sql_check check = {0};
+
+    while (table->declaration != NULL && sql_check_next(table->declaration, &check))
+        if (names_key(table, check.expression))
+            return true;
+    return false;
+}
+
+/* After an error, assume that it does. */
+static bool
+refers_to_itself(struct sql_table *table)
+{
+    if (sql_parents_load(table) != KILN_OK) {
+        table->sql->status = KILN_OK;
+        return true;
+    }
+    for (uint32_t i = 0; i < table->rules->parent_count; i++)
+        if (sqlite3_stricmp(table->rules->parents[i].parent_name, table->name) == 0)
+            return true;
+    return false;
+}
+
 static uint32_t
 load_needs(const struct sql_load *load)
 {
@@ -221,7 +266,17 @@ load_needs(const struct sql_load *load)
         needs |= SQL_LOAD_CONFLICTS;
     if (may_orphan(load->table))
         needs |= SQL_LOAD_CHILDREN;
+    if (checks_read_key(table))
+        needs |= SQL_LOAD_KEY;
+    if (table->stored.parents != 0 && refers_to_itself(load->table))
+        needs |= SQL_LOAD_LATER_ROWS;
     return needs;
+}
+
+static kiln_field
+load_key(const struct sql_load *load)
+{
+    return load->table->key_column >= 0 ? load->cells[load->table->key_column].field : 0;
 }
 
 static const char *
@@ -490,8 +545,9 @@ out:
 
 /* Convert a value as the statement would.  False: only the statement can tell. */
 static bool
-item_fit(const struct sql_column *column, struct cell *cell, kiln_item *item_out)
+item_fit(struct cell *cell, kiln_item *item_out)
 {
+    const struct sql_column *column = &cell->column;
     const kiln_item *given = cell->item;
     kiln_datum value = {given->type, (uint32_t)given->data.size, .data = given->data.data};
     char scratch[NUMBER_BYTES_MAX + 1];
@@ -528,12 +584,14 @@ item_fit(const struct sql_column *column, struct cell *cell, kiln_item *item_out
 
 /* Give each item to its cell.  *is_same_out: they are values, in the order of the columns. */
 static bool
-items_place(struct sql_load *load, bool *is_same_out)
+items_place(struct sql_load *load, const kiln_item *items, size_t count, bool *is_same_out)
 {
     struct cell *const end = load->cells + load->count, *next = load->cells;
     bool is_same = true;
 
-    for (const kiln_item *item = load->list.items; item != SQL_ITEMS_END(&load->list); item++) {
+    for (struct cell *cell = load->cells; cell != end; cell++)
+        cell->item = NULL;
+    for (const kiln_item *item = items; count > 0; item++, count--) {
         struct cell **known = &load->known[item->field % CELLS_KNOWN], *cell = *known;
 
         if (cell == NULL || cell->field != item->field) {
@@ -554,51 +612,69 @@ items_place(struct sql_load *load, bool *is_same_out)
     return true;
 }
 
+/* The row that a record's items give. */
+struct fitted {
+    int64_t key;  /* its INTEGER PRIMARY KEY.  The caller gives one for a missing key, or 0 */
+    size_t count; /* of its items, in load->row */
+    bool is_same; /* they are those of the record */
+};
+
+/* False: the row needs a statement. */
+static bool
+items_fit(struct sql_load *load, const kiln_item *items, size_t count, struct fitted *row)
+{
+    kiln_item *to = load->row;
+
+    if (!items_place(load, items, count, &row->is_same))
+        return false;
+    for (struct cell *cell = load->cells; cell != load->cells + load->count; cell++) {
+        const struct sql_column *column = &cell->column;
+        const kiln_item *item = cell->item;
+        const bool is_null = item == NULL || item->type == KILN_MARK;
+
+        if (is_null && cell->is_key && row->key != 0) {
+            *to++ = (kiln_item){.field = cell->field, .type = KILN_INT, .integer = row->key};
+            row->is_same = false;
+        } else if (is_null && !cell->is_key) {
+            const bool takes_default = item == NULL && !cell->is_given;
+
+            if (column->not_null || (column->default_text != NULL && takes_default))
+                return false;
+        }
+        if (is_null)
+            continue;
+        if (column->repeated)
+            return false;
+        if (item->type == column->type && (item->type != KILN_DOUBLE || !isnan(item->real)))
+            *to = *item;
+        else if (!item_fit(cell, to))
+            return false;
+        row->is_same &= to->type == item->type;
+        if (cell->is_key)
+            row->key = to->integer;
+        to++;
+    }
+    row->count = (size_t)(to - load->row);
+    return true;
+}
+
 /* *record_inout becomes the row as it is stored, and *key_inout its INTEGER PRIMARY KEY.  It is
  * NULL if the row needs a statement. */
 static kiln_status
 row_build(struct sql_load *load, const kiln_record **record_inout, int64_t *key_inout)
 {
-    const struct sql_table *table = load->table;
-    const kiln_record *record = *record_inout;
-    kiln_item *to = load->row;
-    bool is_same;
+    struct fitted row = {.key = *key_inout};
 
-    *record_inout = NULL;
-    for (uint32_t i = 0; i < load->count; i++)
-        load->cells[i].item = NULL;
-    if (!items_place(load, &is_same))
+    if (!items_fit(load, load->list.items, load->list.count, &row)) {
+        *record_inout = NULL;
         return KILN_OK;
-    for (uint32_t i = 0; i < load->count; i++) {
-        const struct sql_column *column = &table->columns[i];
-        struct cell *cell = &load->cells[i];
-        const kiln_item *item = cell->item;
-
-        if (item == NULL || item->type == KILN_MARK) {
-            if ((int)i == table->key_column)
-                *to++ = (kiln_item){.field = cell->field, .type = KILN_INT, .integer = *key_inout};
-            else if (column->not_null ||
-                     (column->default_text != NULL && item == NULL && !cell->is_given))
-                return KILN_OK;
-            is_same &= (int)i != table->key_column;
-            continue;
-        }
-        if (column->repeated)
-            return KILN_OK;
-        if (item->type == column->type && (item->type != KILN_DOUBLE || !isnan(item->real)))
-            *to = *item;
-        else if (!item_fit(column, cell, to))
-            return KILN_OK;
-        is_same &= to->type == item->type;
-        *key_inout = (int)i == table->key_column ? to->integer : *key_inout;
-        to++;
     }
-    *record_inout = is_same ? record : load->record;
-    if (is_same)
+    *key_inout = row.key;
+    if (row.is_same)
         return KILN_OK;
+    *record_inout = load->record;
     kiln_record_clear(load->record);
-    return sql_kiln(load->sql,
-                    kiln_record_append(load->record, load->row, (size_t)(to - load->row)));
+    return sql_kiln(load->sql, kiln_record_append(load->record, load->row, row.count));
 }
 
 /* False also after an error, or if the rules must be loaded again. */
@@ -660,12 +736,87 @@ out:
     return rc;
 }
 
+/* ---- rows that are stored elsewhere ---------------------------------------------------------- */
+
+static kiln_status
+load_build(struct sql_load *load, const kiln_record *record, uint64_t id,
+           const kiln_record **row_out)
+{
+    const int key_column = load->table->key_column;
+    const bool has_id = id != 0;
+    kiln_sql *sql = load->sql;
+    int64_t key = 0;
+    kiln_status rc;
+
+    *row_out = record;
+    SQL_TRY(sql_items_get(sql, record, &load->list));
+    if (load->is_plain && !has_id) {
+        SQL_TRY(row_build(load, row_out, &key));
+        if (*row_out != NULL && (!load->has_checks || checks_hold(load, *row_out, key)))
+            return KILN_OK;
+    }
+    *row_out = sql->unstored = load->record;
+    rc = row_run(load, &id, false);
+    sql->unstored = NULL;
+    SQL_TRY(rc);
+    if (!has_id && key_column >= 0 && load->cells[key_column].value.type == 0)
+        SQL_KILN(sql,
+                 kiln_record_remove(load->record, &(kiln_step){load_key(load), KILN_EVERY}, 1));
+out:
+    return rc;
+}
+
+/* It takes no column as given, so a row that lacks a column with a DEFAULT is left to the load. */
+static struct sql_load *
+fitter_open(const struct sql_load *load)
+{
+    struct sql_load *fitter;
+
+    if (!load->is_plain || load->has_checks || (fitter = sql_alloc(sizeof(*fitter))) == NULL)
+        return NULL;
+    fitter->count = load->count;
+    fitter->cells = sql_alloc(load->count * sizeof(*fitter->cells));
+    fitter->row = sql_alloc(load->count * sizeof(*fitter->row));
+    if (fitter->cells == NULL || fitter->row == NULL) {
+        load_close(fitter);
+        return NULL;
+    }
+    for (uint32_t i = 0; i < load->count; i++) {
+        const struct cell *cell = &load->cells[i];
+
+        fitter->cells[i] =
+            (struct cell){.field = cell->field, .column = cell->column, .is_key = cell->is_key};
+    }
+    return fitter;
+}
+
+static bool
+fitter_fit(struct sql_load *fitter, const kiln_item **items_inout, size_t *count_inout)
+{
+    struct fitted row = {0};
+
+    if (!items_fit(fitter, *items_inout, *count_inout, &row))
+        return false;
+    *items_inout = fitter->row;
+    *count_inout = row.count;
+    return true;
+}
+
 const void *
 kiln_sql_load_calls(void)
 {
-    static const struct sql_load_calls calls = {load_open,  load_close,    kiln_sql_use,
-                                                load_needs, load_declared, load_given,
-                                                load_row,   kiln_sql_error};
+    static const struct sql_load_calls calls = {.open = load_open,
+                                                .close = load_close,
+                                                .use = kiln_sql_use,
+                                                .needs = load_needs,
+                                                .key = load_key,
+                                                .declared = load_declared,
+                                                .given = load_given,
+                                                .row = load_row,
+                                                .build = load_build,
+                                                .fitter_open = fitter_open,
+                                                .fit = fitter_fit,
+                                                .error = kiln_sql_error};
 
     return &calls;
 }

@@ -100,6 +100,8 @@ record_store(struct sql_row *row)
 
     SQL_REQUIRE(table->sql,
                 txn != NULL && (row->sql->writes || row->sql->external) && !row->skipped);
+    if (row->sql->unstored != NULL)
+        return sql_kiln(row->sql, kiln_record_copy(row->sql->unstored, row->record));
     if (previous != 0 && previous != row->id &&
         (rc = sql_remote_change(table, previous)) != KILN_OK)
         return rc;

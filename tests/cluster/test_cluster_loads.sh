@@ -204,19 +204,21 @@ gives "$parts" 'SELECT count(*), count(DISTINCT n) FROM things' 30000,30000
 # ---- partitions that are ahead of the others ----
 
 # A stored record conflicts with row 7000, so one part of that round fails and the others commit.
-stop_halfway() { # CONTAINER
+# With a global index the whole round fails, and the partitions are only ahead of the marks.
+stop_halfway() { # CONTAINER COUNT
     run index define "$parts" "one_$1" "$1" n --unique
     run record put "$parts" "$1" '{"n":7000}'
     refused "one_$1" record load "$parts" "$1" data
     run sql "$parts" "DELETE FROM $1 WHERE n = 7000 AND word IS NULL"
-    has_at_least "$parts" "$1" $((each + 1)) || fail "no partition is ahead"
+    has_at_least "$parts" "$1" "$2" || fail "no partition is ahead"
 }
 partitions_are() { [ "$("$kiln" stat "$parts.$(($1 - 1))" 2>split.log | wc -l)" -gt 0 ]; }
 run container define "$parts" keyed --partition-key n
 run container define "$parts" spread
 run container define "$parts" emptied --partition-key n
 run container define "$parts" redone --partition-key n
-for container in keyed spread emptied redone; do stop_halfway $container; done
+for container in keyed emptied redone; do stop_halfway $container $((each + 1)); done
+stop_halfway spread $each
 run cluster split "$(address 0)" parts.1
 soon partitions_are 4
 run record load "$parts" keyed data

@@ -9,6 +9,7 @@ import argparse
 import contextlib
 import os
 import random
+import re
 import resource
 import shutil
 import socket
@@ -18,7 +19,7 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from typing import Iterator, NamedTuple
+from typing import Iterator, NamedTuple, Sequence
 
 from loadbench_files import BUILD, DATA
 
@@ -28,7 +29,7 @@ INDEXED = {"created": "datetime", "customer": "int"}  # ascending, and in random
 MIXED_COLUMNS = ("id INTEGER PRIMARY KEY, created DATETIME NOT NULL, customer INTEGER, "
                  "quantity INTEGER, price REAL, latitude REAL, name TEXT, city TEXT, "
                  "paid BOOLEAN, note TEXT")
-COMPARISONS = ["moved", "tables", "clusters"]  # these cases run only if they are named
+COMPARISONS = ["moved", "tables", "clusters", "partitions"]  # they run only if they are named
 
 
 class Case(NamedTuple):
@@ -158,19 +159,20 @@ def spread(ratios: list[float]) -> str:
 
 
 @contextlib.contextmanager
-def targets(kiln: str) -> Iterator[dict[str, tuple[str, int]]]:
-    """Each kind of database, with the process id of its node or 0."""
+def targets(kiln: str, partitions: int = 3,
+            wrapper: Sequence[str] = ()) -> Iterator[dict[str, tuple[str, int]]]:
+    """Each kind of database, with the process id of its node or 0.  `wrapper` runs the node."""
     free = ("127.0.0.1", 0)
     with socket.create_server(free) as one, socket.create_server(free) as two:
         address, peer = (f"127.0.0.1:{probe.getsockname()[1]}" for probe in (one, two))
     with tempfile.TemporaryDirectory(dir=".") as folder, subprocess.Popen(
-            [kiln + "d", "--dir", folder + "/node", "--listen", address, "--peer-listen", peer,
-             "--new"], stderr=subprocess.DEVNULL) as node:
+            [*wrapper, kiln + "d", "--dir", folder + "/node", "--listen", address,
+             "--peer-listen", peer, "--new"], stderr=subprocess.DEVNULL) as node:
         try:
             while node.poll() is None and subprocess.run([kiln, "cluster", "status", address],
                                                          capture_output=True).returncode != 0:
                 time.sleep(0.1)
-            output(kiln, "cluster", "create", address, "parts", "--partitions", "3",
+            output(kiln, "cluster", "create", address, "parts", "--partitions", str(partitions),
                    "--copies", "1", "--timeout", "60s")
             yield {"directory": (folder + "/db", 0),
                    "replicas": (f"kiln://{address}/whole", node.pid),
@@ -202,6 +204,59 @@ def clusters_run(rows: int, rounds: int, earlier: str) -> None:
         print(f"one CSV file, {title:11} against the earlier build: time "
               f"{spread([own.seconds / old.seconds for own, old in pairs])}, CPU "
               f"{spread([own.cpu_seconds / old.cpu_seconds for own, old in pairs])}", flush=True)
+
+
+def callgrind(name: str) -> list[str]:
+    return ["valgrind", "--tool=callgrind", f"--callgrind-out-file={name}.out",
+            f"--log-file={name}.log"]
+
+
+def codes_create(database: str, index: str) -> None:
+    output(KILN, "sql", database, "--create",
+           "CREATE TABLE codes(id INTEGER PRIMARY KEY, code TEXT, kind TEXT, value TEXT);"
+           f"CREATE {index} by_code ON codes(code)")
+
+
+def codes_time(target: str, index: str, rows: int) -> Run:
+    with targets(KILN, 6) as databases:
+        database, node = databases[target]
+        codes_create(database, index)
+        return timed_load(KILN, database, "codes", "codes.csv", node, rows)
+
+
+def codes_instructions(target: str, index: str, rows: int) -> int:
+    """Of the command and the node, until every partition has finished its last transaction."""
+    with targets(KILN, 6, [*callgrind("node"), "--instr-atstart=no"]) as databases:
+        database, node = databases[target]
+        codes_create(database, index)
+        output("callgrind_control", "--instr=on", str(node))
+        output(*callgrind("command"), KILN, "record", "load", database, "codes", "codes.csv",
+               "--timeout", "600s")
+        require("the number of stored records", output(KILN, "count", database, "codes"), str(rows))
+        output("callgrind_control", "--instr=off", str(node))
+    logs = Path("node.log").read_text() + Path("command.log").read_text()
+    node_count, command_count = map(int, re.findall(r"Collected : (\d+)", logs))
+    return node_count + command_count
+
+
+def partitions_run(rows: int, rounds: int, counts_instructions: bool) -> None:
+    with open("codes.csv", "w") as file:
+        print("code,kind,value", file=file)
+        file.writelines(f"c{n * 7919 % 1000000007 * 48271 % 1000000007},k{n % 50},v{n}\n"
+                        for n in range(rows))
+    for index in "INDEX", "UNIQUE INDEX":
+        title = f"six partitions against replicas, {index:12}"
+        if counts_instructions:
+            counts = [[codes_instructions(target, index, rows) // rows
+                       for target in ("partitions", "replicas")] for _ in range(rounds)]
+            print(f"{title} instructions {spread([parts / whole for parts, whole in counts])}, "
+                  f"for a row {counts[0][0]:,} and {counts[0][1]:,}", flush=True)
+            continue
+        pairs = [[codes_time(target, index, rows) for target in ("partitions", "replicas")]
+                 for _ in range(rounds)]
+        print(f"{title} time {spread([parts.seconds / whole.seconds for parts, whole in pairs])}, "
+              f"CPU {spread([parts.cpu_seconds / whole.cpu_seconds for parts, whole in pairs])}",
+              flush=True)
 
 
 def tables_run(rows: int, rounds: int) -> None:
@@ -239,6 +294,7 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=5_000_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--files", type=int, default=1000, help="of the smaller load of moved")
+    parser.add_argument("--instructions", action="store_true", help="of the case partitions")
     options = parser.parse_args()
     if not set(options.cases) <= {*CASES, *COMPARISONS}:
         parser.error("the cases are " + ", ".join([*CASES, *COMPARISONS]))
@@ -259,6 +315,8 @@ def main() -> None:
             tables_run(options.rows, options.rounds)
         if "clusters" in options.cases:
             clusters_run(options.rows, options.rounds, earlier)
+        if "partitions" in options.cases:
+            partitions_run(options.rows, options.rounds, options.instructions)
         for case in cases:
             if python or case.format != "parquet":
                 case_run(case, options.rows, options.rounds, python, earlier)

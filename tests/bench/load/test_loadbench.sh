@@ -12,8 +12,8 @@ ARROW_PREFIX='' EARLIER_BUILD=$KILN_BUILD python3 -B "$here/loadbench.py" --rows
 grep -q '^CSV .*/s earlier build .*/s' table.txt || fault "the row is missing"
 python3 -B "$here/loadbench.py" moved --files 2 --rounds 1 | tee table.txt
 grep -q '^moved files, partitions .* x ' table.txt || fault "the row of moved files is missing"
-EARLIER_BUILD=$KILN_BUILD python3 -B "$here/loadbench.py" tables clusters --rows 200 --rounds 1 | tee table.txt
-[ "$(grep -c 'CPU [0-9.]* x' table.txt)" -eq 7 ] || fault "a row of tables or clusters is missing"
+EARLIER_BUILD=$KILN_BUILD python3 -B "$here/loadbench.py" tables clusters partitions --rows 200 --rounds 1 | tee table.txt
+[ "$(grep -c 'CPU [0-9.]* x' table.txt)" -eq 9 ] || fault "a row of tables, clusters or partitions is missing"
 EARLIER_BUILD=$KILN_BUILD python3 -B "$here/coresbench.py" durable index-random --scale 0.0001 --rounds 1 | tee table.txt
 [ "$(grep -c 'cores: [0-9.]* x' table.txt)" -eq 2 ] || fault "a row of coresbench is missing"
 

@@ -124,6 +124,30 @@ a_part_locks_what_it_has_read_or_written(void)
 }
 
 static void
+a_large_part_locks_its_container_and_keeps_its_other_locks(void)
+{
+    static const uint8_t records[2 * 5000]; /* each has no id and no items */
+    struct partition_vote vote = {.partition = 1};
+    struct batch batch;
+    const char *reply;
+
+    shop_open(SCHEMA);
+    batch = batch_of("PUT accounts 1 {\"n\":1} LOAD log");
+    shop.arguments[batch.count++] = (struct ftk_span){records, sizeof(records)};
+    shop.arguments[batch.count++] = span_of("PREPARE");
+    shop.arguments[batch.count++] = span_of("0");
+    reply = batch_reply(1, batch);
+    CU_ASSERT_FATAL(reply[0] == '*');
+    vote.serial = integer_back(reply, 1);
+    CU_ASSERT(has(run(1, "GET log 1"), "-TRYAGAIN"));
+    CU_ASSERT(has(run(1, "GET accounts 1"), "-TRYAGAIN"));
+    CU_ASSERT(has(run(1, "PUT accounts 4 {\"n\":4}"), "*1"));
+    finish(vote, 0, true);
+    CU_ASSERT(has(run(1, "COUNT log"), ":5000"));
+    shop_close();
+}
+
+static void
 a_part_keeps_its_new_ids_and_unique_values(void)
 {
     struct partition_vote vote;
@@ -324,6 +348,7 @@ transfers_are_atomic_whatever_is_lost_or_repeated(void)
 }
 
 TEST_MAIN("partition_commit", TEST(a_part_locks_what_it_has_read_or_written),
+          TEST(a_large_part_locks_its_container_and_keeps_its_other_locks),
           TEST(a_part_keeps_its_new_ids_and_unique_values), TEST(a_new_index_waits_for_the_parts),
           TEST(a_change_that_was_prepared_elsewhere_waits_for_the_parts),
           TEST(malformed_steps_are_refused),
