@@ -226,13 +226,14 @@ fault_describe(X509_STORE_CTX *check, char fault[FAULT_MAX])
 struct verdict {
     int result;                   /* X509_V_OK, or why the CA does not accept the certificate */
     char fault[FAULT_MAX];        /* that reason in words */
-    struct net_tls_expiry expiry; /* with X509_V_OK */
+    struct net_tls_expiry expiry; /* of as much of the chain as was found */
 };
 
 static void
 expiry_find(STACK_OF(X509) * chain, struct net_tls_expiry *expiry)
 {
     const ASN1_TIME *first = NULL;
+    struct tm date;
     int seconds;
 
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -243,6 +244,9 @@ expiry_find(STACK_OF(X509) * chain, struct net_tls_expiry *expiry)
             expiry->is_ca = i > 0;
         }
     }
+    if (first == NULL || ASN1_TIME_to_tm(first, &date) != 1)
+        return;
+    expiry->end_s = timegm(&date);
     net_tls_date_text(first, expiry->date);
     (void)ASN1_TIME_diff(&expiry->days, &seconds, NULL, first);
 }
@@ -257,11 +261,11 @@ chain_verify(SSL_CTX *context, X509 *certificate, STACK_OF(X509) * chain)
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate, chain)) {
         if (X509_verify_cert(check) == 1) {
             verdict = (struct verdict){.result = X509_V_OK};
-            expiry_find(X509_STORE_CTX_get0_chain(check), &verdict.expiry);
         } else if (X509_STORE_CTX_get_error(check) != X509_V_OK) {
             verdict.result = X509_STORE_CTX_get_error(check);
             fault_describe(check, verdict.fault);
         }
+        expiry_find(X509_STORE_CTX_get0_chain(check), &verdict.expiry);
     }
     X509_STORE_CTX_free(check);
     ERR_clear_error();
@@ -333,6 +337,12 @@ net_tls_connect_to(SSL *ssl, const char *host)
     snprintf(name, sizeof(name), "%.*s", (int)(size - (size > 1 && host[size - 1] == '.')), host);
     return SSL_set1_host(ssl, host) == 1 &&
            (strchr(name, ':') != NULL || SSL_set_tlsext_host_name(ssl, name) == 1);
+}
+
+void
+net_tls_require_node(SSL *ssl)
+{
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, node_verify);
 }
 
 void

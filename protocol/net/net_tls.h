@@ -35,19 +35,21 @@ ftk_status net_tls_context(const struct net_tls_files *files, SSL_CTX **context_
 
 /* The end of a certificate chain's validity: the earliest end of any certificate in it. */
 struct net_tls_expiry {
-    int days; /* whole days from now */
+    int days;      /* whole days from now */
+    int64_t end_s; /* since 1970; 0: not known */
     bool is_ca;
     char date[NET_TLS_DATE_MAX];
 };
 
-/* Check that the context's own CA accepts its certificate as a node's, at this time.
- * errors: FTK_INVALID. */
+/* Check that the context's own CA accepts its certificate as a node's, at this time.  expiry_out
+ * is set also for one that has expired.  errors: FTK_INVALID. */
 ftk_status net_tls_check_node(SSL_CTX *context, struct net_tls_expiry *expiry_out);
 void net_tls_date_text(const ASN1_TIME *date, char text_out[NET_TLS_DATE_MAX]);
 
 /* Make `ssl` the connecting end, which accepts only a certificate for `host`, a name or an IP
  * address.  A name is also sent in the handshake (SNI).  Returns false if out of memory. */
 bool net_tls_connect_to(SSL *ssl, const char *host);
+void net_tls_require_node(SSL *ssl); /* after that call: it must also be a node's certificate */
 
 enum net_tls_accepts {
     NET_TLS_ANYONE,  /* no certificate is requested */

@@ -67,6 +67,8 @@ ftk_status kilnd_net_listen(struct kilnd_net *net, const char *address,
  * may make it.  An open connection fails if the new CA does not accept its other end. */
 void kilnd_net_tls_set(struct kilnd_net *net, SSL_CTX *context);
 SSL_CTX *kilnd_net_tls(struct kilnd_net *net); /* the current one; borrowed until the next call */
+/* When its certificate or an issuer expires, in seconds since 1970; 0: there is none. */
+int64_t kilnd_net_tls_end(struct kilnd_net *net);
 /* From now on nothing is accepted or received from clients. */
 void kilnd_net_mute_clients(struct kilnd_net *net);
 

@@ -124,6 +124,7 @@ struct kilnd_net {
     SSL_CTX *tls;
     SSL_CTX *_Atomic tls_next; /* from kilnd_net_tls_set, until the loop takes it */
     uint64_t tls_generation;   /* counts the contexts */
+    int64_t tls_end_s;         /* see kilnd_net_tls_end */
     uint64_t tls_check_ms;     /* when the dates of its certificates are next checked */
     BIO_METHOD *bio_method;
     struct socket_list shaking; /* in a handshake; by until_ms */

@@ -106,6 +106,14 @@ net__tls_round(struct kilnd_net *net, uint64_t now_ms)
                 "%sthis node's TLS certificate expires at %s, and new connections will then fail: "
                 "replace %s and reload",
                 expiry.is_ca ? "the CA of " : "", expiry.date, expiry.is_ca ? "the CA" : "it");
+    net->tls_end_s = expiry.end_s;
+}
+
+int64_t
+kilnd_net_tls_end(struct kilnd_net *net)
+{
+    net__tls_round(net, net__now_ms());
+    return net->tls_end_s;
 }
 
 static BIO *
@@ -343,6 +351,8 @@ net__tls_begin(struct kilnd_socket *socket, const char *host)
         return;
     }
     SSL_set_bio(ssl, bio, bio);
+    if (host != NULL && socket->service->tls_accepts == NET_TLS_NODES)
+        net_tls_require_node(ssl); /* its answer can stop this node for good */
     if (socket->service->clients)
         SSL_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
     socket->tls->generation = net->tls_generation;

@@ -57,23 +57,30 @@ metrics_write(const struct monitor_snapshot *snapshot, struct ftk_buffer *body)
     return MHD_HTTP_OK;
 }
 
+static bool
+info_is_set(const struct monitor_snapshot *snapshot, const char *name)
+{
+    double number;
+
+    return monitor__info_number(ftk_buffer_span(&snapshot->info), name, &number) && number != 0;
+}
+
 static unsigned
 health_write(const struct monitor_snapshot *snapshot, struct ftk_buffer *body)
 {
     const json_t *behind = json_object_get(snapshot->status, "behind"), *replica;
     const char *fault = NULL;
     size_t n;
-    double stalled = 0, admits_nobody = 0;
 
-    (void)monitor__info_number(ftk_buffer_span(&snapshot->info), "log_stalled", &stalled);
-    (void)monitor__info_number(ftk_buffer_span(&snapshot->info), "admits_nobody", &admits_nobody);
-    if (json_integer_value(json_object_get(snapshot->status, "node")) == 0)
+    if (info_is_set(snapshot, "tls_certificate_expired"))
+        fault = "this node's TLS certificate or its CA has expired: replace it, and send SIGHUP";
+    else if (json_integer_value(json_object_get(snapshot->status, "node")) == 0)
         fault = "this node is not a member of a cluster";
     else if (json_integer_value(json_object_get(snapshot->status, "leader")) == 0)
         fault = "this node knows no leader of the cluster";
-    else if (admits_nobody != 0)
+    else if (info_is_set(snapshot, "admits_nobody"))
         fault = "this node admits no client: it needs --password-file, or the cluster a user";
-    else if (stalled != 0)
+    else if (info_is_set(snapshot, "log_stalled"))
         fault = "this node cannot write to its disk";
     else if (json_array_size(behind) > 0)
         fault = "this node has replicas that are not up to date";

@@ -45,6 +45,9 @@ static const struct metric node_metrics[] = {
     {"log_syncs_total", "log_syncs", "Syncs of the Raft log.", 0},
     {"log_sync_seconds_total", "log_sync_usec", "Time spent in syncs of the Raft log.", 1e6},
     {"stalled", "log_stalled", "1 while the node cannot write to its disk.", 0},
+    {"tls_certificate_expiry_timestamp_seconds", "tls_certificate_expiry",
+     "When the node's TLS certificate or its CA expires.", 0},
+    {"tls_certificate_expired", "tls_certificate_expired", "1 once that time has passed.", 0},
 };
 
 /* The sources of the rest are members of the status. */

@@ -89,5 +89,24 @@ soon has_logged 2 "the CA of this node's TLS certificate expires at"
 ahead both_expect 'is from a CA that has expired' "$(address 2)" --tls-ca brief/ca.pem
 ahead expect 'ca.pem has expired' certs brief
 
+# ---- the monitor reports an expired certificate ----
+http() { /usr/bin/python3 -c 'import http.client, sys
+link = http.client.HTTPConnection(sys.argv[1])
+link.request("GET", sys.argv[2])
+reply = link.getresponse()
+print(reply.status, reply.read().decode())' "$monitor" "$1"; }
+is_healthy() { [[ $(http /health) = 200* ]]; }
+monitor=127.0.0.1:$(/usr/bin/python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+tls_start 4 brief --new --http-listen "$monitor"
+soon is_healthy
+end=$(date +%s -d "$(openssl x509 -in brief/ca.pem -noout -enddate | cut -d = -f 2)")
+expect "kiln_tls_certificate_expiry_timestamp_seconds $end" http /metrics
+expect 'kiln_tls_certificate_expired 0' http /metrics
+nodes_kill
+ahead tls_start 4 brief --http-listen "$monitor"
+expect "503 this node's TLS certificate or its CA has expired" http /health
+expect "kiln_tls_certificate_expiry_timestamp_seconds $end" http /metrics
+expect 'kiln_tls_certificate_expired 1' http /metrics
+
 node_start 3 --new
 both_expect 'does not use TLS' "$(address 3)"

@@ -7,9 +7,9 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
+#include "replication/host/kilnd_probe.h"
 #include "utils/kilnd/kilnd_internal.h"
 #include "utils/kilnd/kilnd_system.h"
-#include "replication/host/kilnd_probe.h"
 
 enum { TRIM_MS = 250 }; /* a dropped database stays on the disk so long */
 
@@ -137,9 +137,15 @@ line(struct ftk_buffer *text, const char *name, uint64_t number)
 static void
 info_server(const struct kilnd *kilnd, struct ftk_buffer *text)
 {
+    const int64_t end_s = kilnd_net_tls_end(kilnd->host.net);
+
     ftk_buffer_printf(text, "multiplexing_api:epoll\r\nlibuv_version:%s\r\n", uv_version_string());
     line(text, "process_id", (uint64_t)getpid());
     line(text, "admits_nobody", kilnd->admits_nobody);
+    if (end_s == 0)
+        return;
+    line(text, "tls_certificate_expiry", (uint64_t)end_s);
+    line(text, "tls_certificate_expired", time(NULL) >= end_s);
 }
 
 static void
