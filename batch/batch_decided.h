@@ -12,6 +12,7 @@
 
 /* Append the parts that this home has committed, and that may not be finished yet. */
 ftk_status batch_decided_add(kiln_txn *txn, struct ftk_buffer *decided);
+bool batch_is_decided(struct ftk_span decided, uint32_t partition, uint64_t serial);
 /* Does the list have this part of `partition`, or not name its home? */
 bool batch_may_be_decided(struct ftk_span decided, uint32_t partition, struct batch_pending part);
 

@@ -390,21 +390,25 @@ out:
 }
 
 bool
-batch_may_be_decided(struct ftk_span decided, uint32_t partition, struct batch_pending part)
+batch_is_decided(struct ftk_span decided, uint32_t partition, uint64_t serial)
 {
     struct ftk_reader reader = {.left = decided};
-    bool knows_home = false;
 
     while (reader.left.size > 0 && !reader.failed) {
         const uint32_t named = ftk_reader_u32(&reader);
-        const uint64_t serial = ftk_reader_u64(&reader);
 
-        if (serial == 0)
-            knows_home |= named == part.home;
-        else if (named == partition && serial == part.serial)
+        if (ftk_reader_u64(&reader) == serial && named == partition)
             return true;
     }
-    return !knows_home;
+    return false;
+}
+
+bool
+batch_may_be_decided(struct ftk_span decided, uint32_t partition, struct batch_pending part)
+{
+    const bool names_home = batch_is_decided(decided, part.home, 0);
+
+    return !names_home || batch_is_decided(decided, partition, part.serial);
 }
 
 /* A server takes RENEW before it gets here (commit_driver.h). */

@@ -492,6 +492,15 @@ script_state_write(const struct run *run, const kiln_sql *sql, struct resp_out o
                      sql != NULL ? sql_counters_get(sql).total_changes : script->total_changes);
 }
 
+/* A client takes a timeout without a code for one of its own, when no node has served it. */
+static int
+error_code_of(const struct run *run, const kiln_sql *sql, ftk_status status)
+{
+    const int code = run->sql_failed ? kiln_sql_error_code(sql) : run->answer.code;
+
+    return code == 0 && status == FTK_TIMEOUT ? SQLITE_BUSY : code;
+}
+
 /* The head is the reply up to its first row. */
 static void
 head_write(const struct run *run, ftk_status status)
@@ -509,8 +518,7 @@ head_write(const struct run *run, ftk_status status)
                    : run->answer.code != 0 ? run->answer.message
                    : status != FTK_OK      ? ftk_error_last()->text
                                            : "");
-    batch_sql_number(out, "error_code",
-                     run->sql_failed ? kiln_sql_error_code(sql) : run->answer.code);
+    batch_sql_number(out, "error_code", error_code_of(run, sql, status));
     batch_sql_number(out, "in_transaction",
                      sql != NULL && run->pending == NULL && kiln_sql_in_transaction(sql));
     batch_sql_number(out, "settings", sql != NULL ? connection->settings : run->request->settings);

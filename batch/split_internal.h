@@ -18,6 +18,8 @@ struct split_source {
 
 /* `coll` is BATCH_RULES.  A partition that has never been a source gives all zero. */
 ftk_status split__source_read(kiln_txn *txn, kiln_coll coll, struct split_source *source_out);
+/* Remove the order and the notes, as if it had never been a source. */
+ftk_status split__source_forget(kiln_txn *txn, kiln_coll coll);
 const uint8_t *split__note_key(uint64_t number, uint8_t key_out[SPLIT_NOTE_KEY_BYTES]);
 /* Returns false at the end of a row, or after failing the reader. */
 bool split__note_next(struct ftk_reader *row, struct batch_note *note_out);

@@ -171,6 +171,18 @@ out:
 }
 
 ftk_status
+split__source_forget(kiln_txn *txn, kiln_coll coll)
+{
+    bool waits;
+    ftk_status rc;
+
+    FTK_TRY(order_store(txn, (struct split_order){.epoch = UINT64_MAX}, &waits));
+    rc = kiln_delete(txn, coll, ORDER_KEY, strlen(ORDER_KEY));
+out:
+    return rc;
+}
+
+ftk_status
 split_source_obey(kiln_db *db, struct split_order order)
 {
     kiln_txn *txn = NULL;

@@ -54,6 +54,13 @@ struct client_call {
     struct arrow_out *arrow;         /* as in struct batch, for a database in this process */
     struct client_cursor *cursor;    /* its request may open this (client_cursor.h); or NULL */
 
+    bool is_unserved; /* it has timed out, because no node has served it */
+
+    /* Unless the generation is 0, its words were built for this database.  The call then fails with
+     * FTK_CONFLICT instead of taking the map of another that has the same name. */
+    uint64_t planned_cluster;
+    uint32_t planned_generation;
+
     /* See client_snapshot.h. */
     bool wants_snapshot;              /* all that it reads must be one state */
     bool asks_snapshot;               /* the program has said so, with KILN_CLIENT_SNAPSHOT */

@@ -27,6 +27,12 @@ client_is_encrypted(kiln_client *client)
     return is_encrypted;
 }
 
+void
+client_any_lag_take(kiln_client *client)
+{
+    client->takes_any_lag = true;
+}
+
 ftk_status
 client_map_fetch(kiln_client *client, const kiln_client_call *options,
                  struct partition_map *map_out)

@@ -28,6 +28,10 @@ ftk_status client_fields_fetch(kiln_client *client, const kiln_client_call *opti
                                const char *container, struct ftk_buffer *fields,
                                struct ftk_buffer *nested);
 
+/* Before its first call: a stale read that every copy has refused takes one that lags by any time,
+ * as the survivor of a lost quorum does. */
+void client_any_lag_take(kiln_client *client);
+
 /* True if the nodes encrypt their files, or if none answers the question. */
 bool client_is_encrypted(kiln_client *client);
 

@@ -76,7 +76,7 @@ view_of(const struct client_exchange *exchange, struct client_job *job)
     struct route_view view = {&client->cluster, client->suspect_ms, client__now_ms(),
                               client->hedge_ms};
 
-    if (client__job_is_plain(job))
+    if (client__job_is_plain(job) || job->single.count > 0)
         view.group = plain_group(client, job);
     if (job->command != CLIENT_TXN && job->command != CLIENT_SQL)
         return view;
@@ -202,6 +202,14 @@ line_note(kiln_client *client, struct client_line *line, struct client_connectio
         client__connection_detach(client, connection);
 }
 
+/* The caller may learn that a request in doubt had no effect, and then quotes the job's cause: a
+ * session through a fence, and a commit by aborting the part that the job has prepared. */
+static bool
+may_prove_no_effect(const struct client_job *job)
+{
+    return job->command <= CLIENT_SQL && (job->line != NULL || !client__job_writes(job));
+}
+
 /* An attempt has ended with a reply, or with the thread's last error. */
 static void
 attempt_report(struct client_exchange *exchange, struct client_job *job,
@@ -227,6 +235,9 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     else if (kind == ROUTE_NOTLEADER && address.size > 0)
         snprintf(job->cause, sizeof(job->cause), "%s does not lead, and names %.*s as the leader",
                  connection->address, (int)(address.size < 80 ? address.size : 80), address.bytes);
+    else if (kind == ROUTE_UNKNOWN && may_prove_no_effect(job))
+        snprintf(job->cause, sizeof(job->cause), "%s could not confirm the request",
+                 connection->address);
     else if (kind != ROUTE_RESULT)
         snprintf(job->cause, sizeof(job->cause), "%.70s: %.180s", connection->address, reply->data);
     if (has_crashed)
@@ -290,6 +301,8 @@ attempt_begin(struct client_exchange *exchange, struct client_job *job,
         return NULL;
     }
     *connection_at(job, ROUTE_NO_NODE) = connection;
+    connection->takes_any_lag =
+        exchange->call->client->takes_any_lag && job->route.failures >= view->group->count;
     if (!is_probe) {
         exchange->node_loads.bytes[step.node]++;
         exchange->connections++;
@@ -351,11 +364,12 @@ awaited_find(const struct client_job *job)
 static void
 job_expire(struct client_exchange *exchange, struct client_job *job)
 {
-    const struct client_call *call = exchange->call;
+    struct client_call *call = exchange->call;
     const struct client_connection *awaited = awaited_find(job);
     char name[PARTITION_NAME_BYTES + 16];
     kiln_reply *error;
 
+    call->is_unserved = true;
     if (job->command <= CLIENT_SQL && call->map->partitioned)
         snprintf(name, sizeof(name), "partition %s.%" PRIu32, call->client->database,
                  job->partition);

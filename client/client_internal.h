@@ -10,6 +10,7 @@
 #include "ftk/random.h"
 #include "ftk/spin_poll.h"
 #include "ftk/thread.h"
+#include "protocol/cluster_id.h"
 #include "protocol/net/net_stream.h"
 #include "protocol/operations.h"
 #include "protocol/partitions/partition_route.h"
@@ -76,10 +77,12 @@ struct kiln_client {
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
     unsigned forks;     /* client__forks at the open */
     bool is_concurrent; /* the address has transactions=concurrent */
+    bool takes_any_lag; /* see client_any_lag_take */
     atomic_bool interrupted;
-    atomic_uint switches;   /* see client/sql/client_sql_switches.h */
-    atomic_uint references; /* the program's, and one for each cursor */
-    atomic_uint waits;      /* requests that may be waiting on a node (client_feed.h) */
+    atomic_bool has_sought, knows_successor; /* see client_successor.c */
+    atomic_uint switches;                    /* see client/sql/client_sql_switches.h */
+    atomic_uint references;                  /* the program's, and one for each cursor */
+    atomic_uint waits; /* requests that may be waiting on a node (client_feed.h) */
     /* A database in this process has one of these. */
     kiln_db *attached;
     char *path;          /* absolute */
@@ -101,6 +104,8 @@ struct kiln_client {
     uint32_t *members;         /* the nodes of `cluster`: the seeds and those of the map */
     bool reaches_nodes;        /* some announced address has worked */
     char cluster_name[CLIENT_CLUSTER_BYTES]; /* as an alias last reported it; or empty */
+    uint8_t cluster_id[CLUSTER_ID_BYTES];    /* of the newest cluster that has greeted it */
+    bool doubts_cluster;                     /* a node was not connected to all of its members */
     struct route_group cluster, *groups;
     struct client_view *view; /* NULL: there is no map yet, or no database */
     bool view_expired;        /* the next call fetches the map first */
@@ -165,13 +170,15 @@ struct client_connection {
     struct client_connection *next; /* while it is idle */
     uint32_t node;
     struct client_path path;
-    char address[NET_ADDRESS_MAX]; /* that was dialed */
-    bool is_new;                   /* its greetings have not all been accepted yet */
-    bool has_failed;               /* in its last step */
-    uint32_t greetings;            /* replies that must arrive before the message is sent */
-    uint32_t skips;                /* replies before that of the message */
+    char address[NET_ADDRESS_MAX];        /* that was dialed */
+    uint8_t cluster_id[CLUSTER_ID_BYTES]; /* by its greeting; all zero: not known */
+    bool is_new;                          /* its greetings have not all been accepted yet */
+    bool has_failed;                      /* in its last step */
+    uint32_t greetings;                   /* replies that must arrive before the message is sent */
+    uint32_t skips;                       /* replies before that of the message */
     bool read_only, is_probe;
-    bool is_eager; /* the message is a small read, which need not wait for the greetings */
+    bool takes_any_lag; /* for this attempt, which is a stale read */
+    bool is_eager;      /* the message is a small read, which need not wait for the greetings */
     uint64_t opened_ms;
     struct ftk_buffer output;
     struct ftk_span preamble, message; /* what is left to send; the preamble is in `output` */
@@ -415,6 +422,17 @@ void client__attempt_end(struct client_exchange *exchange, struct client_job *jo
                          bool keep);
 /* Build KILN.DB MAP. */
 void client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t deadline_ms);
+
+/* ---- a cluster and its successor: client_successor.c ---- */
+
+/* With the mutex held.  Take the reply to any greeting. */
+void client__cluster_meet(kiln_client *client, struct client_connection *connection,
+                          const kiln_reply *greeting);
+/* errors: FTK_IO (the client knows a successor of the connection's cluster). */
+ftk_status client__cluster_check(kiln_client *client, const struct client_connection *connection);
+/* Call it with a finished fetch of the map, whose reply it may replace with a successor's.
+ * errors: FTK_NOMEM. */
+ftk_status client__successor_seek(struct client_call *call, struct client_job *fetch);
 
 /* ---- a database in this process: client_local.c, client_directory.c ---- */
 

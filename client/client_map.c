@@ -170,20 +170,39 @@ client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t d
     client__part_words(&job->part, words, 3);
 }
 
+/* *is_overtaken_out: the client has met a successor meanwhile, so the reply may be the old one's. */
 static ftk_status
-map_fetch(struct client_call *call)
+map_ask(struct client_call *call, bool *is_overtaken_out)
 {
+    const bool knew_successor = call->client->knows_successor;
     struct client_job job;
     ftk_status rc;
 
+    *is_overtaken_out = false;
     client__fetch_init(call->client, &job, call->deadline_ms);
     rc = client__job_run(call, &job);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        goto out;
+    FTK_TRY(client__successor_seek(call, &job));
+    if ((*is_overtaken_out = call->client->knows_successor != knew_successor))
+        goto out;
+    rc = client_reply_status(job.reply);
     if (rc == FTK_OK)
         rc = client__map_offer(call->client, job.reply);
-    else if (rc == FTK_NOTFOUND)
+    else
         (void)client__map_offer(call->client, NULL);
+out:
     client__job_release(&job);
     return rc;
+}
+
+static ftk_status
+map_fetch(struct client_call *call)
+{
+    bool is_overtaken;
+    ftk_status rc = map_ask(call, &is_overtaken);
+
+    return is_overtaken ? map_ask(call, &is_overtaken) : rc;
 }
 
 static struct client_view *
@@ -241,7 +260,15 @@ client__map_take(struct client_call *call, uint64_t age_ms)
         rc = map_fetch(call);
         age_ms = UINT64_MAX;
     }
-    return rc;
+    if (rc != FTK_OK || call->planned_generation == 0)
+        return rc;
+    if (call->map->cluster != call->planned_cluster ||
+        call->map->generation != call->planned_generation)
+        return FTK_FAIL(FTK_CONFLICT,
+                        "database %s was replaced during the transaction; roll back "
+                        "and repeat it",
+                        call->client->database);
+    return FTK_OK;
 }
 
 void

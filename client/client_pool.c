@@ -290,6 +290,7 @@ greeting_check(kiln_client *client, struct client_connection *connection, const 
 
     ftk_mutex_lock(&client->mutex);
     time_take(client, reply);
+    client__cluster_meet(client, connection, reply);
     has_password = client->credentials.has_password;
     has_user = client->credentials.user != NULL;
     if (client->greeted_ms == 0 || took_ms < client->greeted_ms)
@@ -303,6 +304,8 @@ greeting_check(kiln_client *client, struct client_connection *connection, const 
                         address);
     if (client__reply_is(reply, "NOTMEMBER"))
         return FTK_FAIL(FTK_IO, "%s: %s", address, reply->data);
+    if (client__cluster_check(client, connection) != FTK_OK)
+        return FTK_IO;
     if (shows_old_release(reply))
         return FTK_FAIL(FTK_INVALID,
                         "%s runs a release before 0.4.0; upgrade the nodes before their clients",
@@ -368,7 +371,7 @@ is_alive(kiln_client *client, struct client_connection *connection)
     kiln_reply *reply = NULL;
     bool works;
 
-    if (connection->stream.fd < 0)
+    if (connection->stream.fd < 0 || client__cluster_check(client, connection) != FTK_OK)
         return false;
     if (connection->skips == 0)
         return net_stream_is_quiet(&connection->stream);
@@ -393,6 +396,7 @@ path_prepare(kiln_client *client, struct client_connection *connection, bool may
     if (is_open)
         return;
     net_stream_close(&connection->stream);
+    memset(connection->cluster_id, 0, sizeof(connection->cluster_id));
     ftk_buffer_clear(&connection->input);
     connection->scanner = (struct resp_scanner){0};
     connection->scanned = connection->skips = 0;
@@ -444,6 +448,10 @@ client__connection_begin(kiln_client *client, struct client_connection *connecti
         mode_write(connection, read_only);
         connection->skips++;
     }
+    if (read_only && connection->takes_any_lag) { /* a node of 0.4.0 refuses only this line */
+        ftk_buffer_printf(&connection->output, "READONLY ANY\r\n");
+        connection->skips++;
+    }
     if (connection->is_probe) { /* its text is short-lived, so it is copied */
         size_t size = connection->output.size;
 
@@ -492,6 +500,7 @@ client__connection_step(kiln_client *client, struct client_connection *connectio
 
     *reply_out = NULL;
     if (has_output(connection)) {
+        FTK_TRY(client__cluster_check(client, connection));
         rc = output_send(connection);
         goto out;
     }

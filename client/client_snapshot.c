@@ -494,7 +494,9 @@ attempts_run(struct client_snapshot *snapshot, struct client_call *call)
         snapshot->timeouts += rc == FTK_TIMEOUT;
         if (rc == FTK_TIMEOUT && snapshot->hold_ms < HOLD_MS_MAX)
             snapshot->hold_ms *= 2;
-        if ((rc = attempts_pause(call, begun_ms, pause_ms)) == FTK_TIMEOUT)
+        rc = attempts_pause(call, begun_ms, pause_ms);
+        call->is_unserved |= rc == FTK_TIMEOUT;
+        if (rc == FTK_TIMEOUT)
             return FTK_FAIL(rc, "cannot take a snapshot in time: %.220s", cause.text);
         if (rc != FTK_OK)
             break;

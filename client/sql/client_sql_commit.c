@@ -321,26 +321,15 @@ checks_build(struct client_workspace *workspace, struct words *batch)
     return FTK_OK;
 }
 
-/* The client refuses a batch that is too large before it sends anything. */
 static ftk_status
 words_send(struct client_workspace *workspace, struct words *batch)
 {
-    struct client_call *call = workspace->reading.call;
     const struct ftk_span *spans;
-    kiln_reply *reply = NULL;
     size_t count;
-    ftk_status rc;
+    ftk_status rc = client_words_end(batch, &spans, &count);
 
-    FTK_TRY(client_words_end(batch, &spans, &count));
-    rc = client_run(call, CLIENT_RUN_TRANSACT, PARTITION_NONE, spans, count, &reply);
-    if (rc == FTK_TOOBIG) {
-        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
-        rc = client_stage_run(call, spans, count);
-    } else if (rc != FTK_OK) {
-        rc = client_error_unnumber(rc, "operation ");
-    }
-out:
-    kiln_client_reply_free(reply);
+    if (rc == FTK_OK)
+        rc = client_workspace_send(workspace, spans, count, true);
     client_words_release(batch);
     return rc;
 }

@@ -180,16 +180,13 @@ static ftk_status
 checks_send(struct client_workspace *workspace, struct words *checks)
 {
     const struct ftk_span *spans;
-    kiln_reply *reply = NULL;
     size_t count;
     ftk_status rc;
 
     FTK_TRY(client_words_end(checks, &spans, &count));
-    FTK_TRY(client_run(workspace->reading.call, CLIENT_RUN_TRANSACT, PARTITION_NONE, spans, count,
-                       &reply));
+    FTK_TRY(client_workspace_send(workspace, spans, count, false));
     rc = client_workspace_map(workspace, UINT64_MAX);
 out:
-    kiln_client_reply_free(reply);
     client_words_release(checks);
     return rc;
 }

@@ -399,7 +399,11 @@ result_check(kiln_client_session *session)
 
     switch (status) {
     case FTK_GAP: return session->commits ? id_refusal_take(session) : FTK_OK;
-    case FTK_IN_DOUBT: return session->commits ? commit_resolve(session, status) : FTK_OK;
+    case FTK_IN_DOUBT: /* the fence may disprove the node's message */
+        if (!session->commits)
+            return FTK_OK;
+        return commit_resolve(session,
+                              FTK_FAIL(status, "the leader could not confirm it with a quorum"));
     case FTK_NOT_LEADER: /* a transaction cannot follow the leader */
         return session->in_txn ? FTK_OK : status;
     default: return FTK_OK;

@@ -471,6 +471,15 @@ statement_route(struct client_sql_session *session)
 
 /* ---- a call ---- */
 
+/* A timeout has a code of SQLite only if other transactions have caused it. */
+static int
+code_of(const struct client_sql_session *session, ftk_status status)
+{
+    if (status == FTK_TIMEOUT)
+        return session->workspace->reading.call->is_unserved ? 0 : SQLITE_BUSY;
+    return status != FTK_OK && status != FTK_CONFLICT ? session->result.code : 0;
+}
+
 static void
 reply_write(struct client_sql_session *session, ftk_status status, struct resp_out out)
 {
@@ -484,7 +493,7 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     resp_text(out, code != 0 ? result->message : status != FTK_OK ? ftk_error_last()->text : "");
     if (status != FTK_OK)
         batch_sql_result_clear(result);
-    batch_sql_number(out, "error_code", code);
+    batch_sql_number(out, "error_code", code_of(session, status));
     batch_sql_number(out, "in_transaction", session->in_txn);
     batch_sql_number(out, "changes", (int64_t)changes);
     batch_sql_number(out, "last_id", session->workspace->counters.last_id);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "client/client_mirror.h"
+#include "client/client_stage.h"
 #include "client/sql/client_sql_columns.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -115,6 +116,29 @@ client_workspace_map(struct client_workspace *workspace, uint64_t age_ms)
 
     return rc != FTK_OK || is_same_database(workspace) ? rc
                                                        : client_workspace_conflict("the database");
+}
+
+ftk_status
+client_workspace_send(struct client_workspace *workspace, const struct ftk_span *words,
+                      size_t count, bool may_stage)
+{
+    struct client_call *call = workspace->reading.call;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    call->planned_cluster = workspace->cluster;
+    call->planned_generation = workspace->generation;
+    rc = client_run(call, CLIENT_RUN_TRANSACT, PARTITION_NONE, words, count, &reply);
+    if (rc == FTK_TOOBIG && may_stage) {
+        FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
+        rc = client_stage_run(call, words, count);
+    } else if (rc != FTK_OK) {
+        rc = client_error_unnumber(rc, "operation ");
+    }
+out:
+    call->planned_generation = 0;
+    kiln_client_reply_free(reply);
+    return rc;
 }
 
 bool

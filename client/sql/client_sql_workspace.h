@@ -195,6 +195,10 @@ ftk_status client_workspace_begin_on_base(struct client_workspace *workspace);
 void client_workspace_end(struct client_workspace *workspace);
 /* Give the call a map.  errors: FTK_CONFLICT (it is that of another database). */
 ftk_status client_workspace_map(struct client_workspace *workspace, uint64_t age_ms);
+/* Run a batch as one transaction, in the workspace's own database.  `may_stage`: upload it first if
+ * it is too large.  errors: also FTK_CONFLICT, if another database now has that name. */
+ftk_status client_workspace_send(struct client_workspace *workspace, const struct ftk_span *words,
+                                 size_t count, bool may_stage);
 /* Call it after attempt `round` of a request, from 0, has returned *status_inout.  Returns true if
  * a partition was split, and the call has a newer map for another attempt. */
 bool client_workspace_follow(struct client_workspace *workspace, uint32_t round,

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "protocol/cluster_id.h"
 #include "protocol/resp/resp_code.h"
 
 enum {
@@ -318,6 +319,8 @@ route_classify(struct ftk_span error, struct ftk_span *address_out)
 enum route_map
 route_map_check(const struct partition_map *own, const struct partition_map *offer)
 {
+    if (own != NULL && cluster_prefix_succeeds(own->cluster, offer->cluster))
+        return ROUTE_MAP_IGNORE;
     if (own != NULL && offer->cluster != own->cluster)
         return ROUTE_MAP_REPLACE; /* the cluster was rebuilt at the same addresses */
     if (own != NULL && offer->epoch < own->epoch)

@@ -158,6 +158,23 @@ is_garbage(const struct databases *set, const struct ftk_dir *dir, const char *n
            strspn(suffix + 1, "0123456789abcdef") == NONCE_DIGITS;
 }
 
+/* Only a recovery leaves an empty position file in the directory of a partition. */
+static bool
+is_seed(const struct ftk_dir *dir, const char *name)
+{
+    char position[DIR_NAME_BYTES + sizeof("/" POSITION_FILE)];
+    struct ftk_file *file = NULL;
+    uint64_t size = 1;
+
+    if (catalog_name_check(name) == FTK_OK)
+        return has_position_file(dir, name);
+    snprintf(position, sizeof(position), "%s/" POSITION_FILE, name);
+    if (ftk_file_open_in(dir, position, FTK_OPEN_READ_ONLY, &file) == FTK_OK)
+        (void)ftk_file_size(file, &size);
+    ftk_file_close(file);
+    return size == 0 && strchr(name, '.') != strrchr(name, '.');
+}
+
 /* Anything but a seed is refused, because the new cluster's sweep might remove it. */
 static ftk_status
 table_seeds(void *context, struct ftk_buffer *names)
@@ -167,12 +184,12 @@ table_seeds(void *context, struct ftk_buffer *names)
     ftk_status rc = ftk_dir_open(set->options.place.disk, set->dir, &dir);
 
     if (rc != FTK_OK)
-        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+        return rc;
     rc = ftk_dir_list(dir, name_collect, names);
     for (size_t at = 0; rc == FTK_OK && at < names->size; at = name_after(names, at)) {
         const char *name = (const char *)names->bytes + at;
 
-        if (catalog_name_check(name) != FTK_OK || !has_position_file(dir, name))
+        if (!is_seed(dir, name))
             rc = FTK_FAIL(FTK_INVALID,
                           "a new cluster cannot start with databases/%.80s: use kiln cluster "
                           "recover for a survivor, or kiln restore or copy into the running "

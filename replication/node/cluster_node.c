@@ -432,8 +432,9 @@ node_close(struct node *node)
 const struct ftk_error *
 node_failure(const struct node *node)
 {
-    /* An old copy first writes down that it is one, or its next start would try again. */
-    if (node->identity.old_copy && node->writes_done < node->identity_write && !node->log_full)
+    /* A node first stores its ban, or its next start would try again. */
+    if (node->identity.ban != BAN_NONE && node->writes_done < node->identity_write &&
+        !node->log_full)
         return NULL;
     return node->stopped ? &node->failure : NULL;
 }

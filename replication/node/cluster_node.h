@@ -277,6 +277,7 @@ ftk_status node_identify(struct node *node, const char *peer_address, struct mem
 
 /* Is the node connected to a member of an earlier release, as during a rolling upgrade? */
 bool node_has_older_member(const struct node *node);
+uint32_t node_unreachable_members(struct node *node); /* those that it has no link to */
 
 /* ---- databases ---- */
 

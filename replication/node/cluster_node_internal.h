@@ -344,11 +344,15 @@ struct group {
 
 /* ---- the node ---- */
 
+/* Why a node must never serve again.  The values are flags of its record. */
+enum identity_ban { BAN_NONE = 0, BAN_OLD_COPY = 2, BAN_REPLACED = 4 };
+
 struct identity {
     uint8_t uuid[MEMBERS_UUID_BYTES], cluster[MEMBERS_UUID_BYTES];
     uint32_t id;
     uint32_t version; /* of the cluster */
-    bool founder, old_copy;
+    bool founder;
+    enum identity_ban ban;
     uint64_t starts;
     uint32_t start_count;
     struct frame_start history[FRAME_STARTS_MAX]; /* the last is this run */
@@ -567,6 +571,8 @@ bool identity_is_late(struct node *node, const struct frame_hello *hello);
 struct peer *identity_judge(struct node *node, const struct frame_hello *hello,
                             enum frame_reason *reason_out);
 void identity_refused(struct node *node, uint32_t by, enum frame_reason reason);
+/* The node at `address`, which is that of a member, has reported this successor. */
+void identity_replaced(struct node *node, const char *address, const uint8_t *successor);
 void identity_note_position(struct node *node, struct peer *peer, uint64_t position);
 uint64_t *identity_position(struct node *node);
 
@@ -628,7 +634,10 @@ void group_resign(struct group *group);
 uint64_t group_save(struct group *group); /* the write that has its state record */
 
 /* group_found.c */
-ftk_status found_check(const struct node *node); /* can the directory's contents found a cluster? */
+/* Can the directory's contents found a cluster?  If they come from a recovery, that cluster
+ * succeeds the one whose id predecessor_out gets. */
+ftk_status found_check(const struct node *node, uint8_t predecessor_out[MEMBERS_UUID_BYTES],
+                       bool *succeeds_out);
 /* On the founder, while the group's log is empty: create its first state, unless that is done. */
 ftk_status group_found(struct group *group, bool *founded_out);
 
@@ -823,7 +832,7 @@ ftk_status revival_plan(struct node *node, struct layout *layout,
 bool revival_lacks_voters(const struct node *node, const struct layout_database *database,
                           uint32_t n);
 bool revival_ignores(struct group *group, const struct frame *frame);
-bool revival_needs_checkpoint(const struct group *group);        /* before it offers a snapshot */
+bool revival_needs_checkpoint(const struct group *group); /* before it offers a snapshot */
 bool revival_is_due(const struct group *group); /* this copy is a survivor, and has yet to act */
 void revival_turn(struct group *group);
 void revival_discard_log(const struct group *group); /* the node's new layout lacks this copy */

@@ -19,12 +19,13 @@
 
 #include "replication/members.h"
 
-/* Version 8 is that of release 0.4.0.  Version 9 has the same frames, and shows that a node applies
- * Redis entries of version 2, and reads snapshots of data format 10. */
+/* Version 8 is that of release 0.4.0.  Version 9 adds the reason FRAME_REPLACED, and shows that a
+ * node applies Redis entries of version 2, and reads snapshots of data format 10. */
 #define FRAME_VERSION_MIN 8
 #define FRAME_VERSION_MAX 9
 #define FRAME_VERSION_KEEPS 9
 #define FRAME_VERSION_DETACHES 9
+#define FRAME_VERSION_REPLACES 9
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
@@ -113,9 +114,10 @@ enum frame_reason {
     FRAME_REMOVED = 2,  /* the receiver is no member any more */
     FRAME_OLD_COPY = 3, /* the receiver has lost what it once had durable */
     /* In place of a greeting, because the addressee is not known (node_identify). */
-    FRAME_IDENTIFY = 4,   /* which node is this?  Its bytes are the sender's sample, if any */
-    FRAME_IDENTITY = 5,   /* the answer: the uuid, the two addresses, and likewise the sample */
-    FRAME_UNFIT = 6,      /* the answer if the samples or versions do not match, with a message */
+    FRAME_IDENTIFY = 4, /* which node is this?  Its bytes are the sender's sample, if any */
+    FRAME_IDENTITY = 5, /* the answer: the uuid, the two addresses, and likewise the sample */
+    FRAME_UNFIT = 6,    /* the answer if the samples or versions do not match, with a message */
+    FRAME_REPLACED = 7, /* the receiver's cluster has a successor, whose id is the bytes */
 };
 
 #define FRAME_STARTS_MAX 32

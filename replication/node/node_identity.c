@@ -8,16 +8,25 @@
  * log is durable, and greets them with the nonces and final positions of its last runs.  A peer
  * that remembers a run which is not among them, or a later position in one, refuses it.
  *
+ * A cluster that a recovery has replaced must not serve again (protocol/cluster_id.h).  Its nodes
+ * learn that when they dial a member, and a node of the successor answers at that address.  The
+ * successor dials none of them, so a recovered copy that runs elsewhere harms no cluster.
+ *
  * The record is the state of stream 0 (docs/reference/format.md).
  */
 #include <inttypes.h>
 
+#include "protocol/cluster_id.h"
 #include "replication/node/cluster_node_internal.h"
 
 /* The format of the record is the cluster version, so an older build refuses the directory. */
-enum { IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
+enum { IS_FOUNDER = 1, BANS = BAN_OLD_COPY | BAN_REPLACED, REMEMBER_MS = 5000 };
+
+_Static_assert(CLUSTER_ID_BYTES == MEMBERS_UUID_BYTES, "a configuration has the cluster's id");
 
 #define OLD_COPY_ADVICE "empty its directory, start it, and add it with kiln cluster replace"
+#define REPLACED_ADVICE                                                                            \
+    "keep its directory while you may need its last commits, and join an empty one"
 
 static void
 uuid_draw(struct node *node, uint8_t uuid[MEMBERS_UUID_BYTES])
@@ -46,7 +55,7 @@ identity_save(struct node *node)
 
     ftk_buffer_clear(record);
     ftk_buffer_u8(record, (uint8_t)self->version);
-    ftk_buffer_u8(record, (self->founder ? IS_FOUNDER : 0) | (self->old_copy ? IS_OLD_COPY : 0));
+    ftk_buffer_u8(record, (uint8_t)((self->founder ? IS_FOUNDER : 0) | self->ban));
     ftk_buffer_u8(record, (uint8_t)node->options.groups);
     ftk_buffer_add(record, self->uuid, MEMBERS_UUID_BYTES);
     ftk_buffer_add(record, self->cluster, MEMBERS_UUID_BYTES);
@@ -82,14 +91,14 @@ identity_decode(struct node *node, struct ftk_span record)
         return FTK_FAIL(FTK_VERSION, "the node's record has the unsupported format %u", format);
     self->version = format;
     self->founder = flags & IS_FOUNDER;
-    self->old_copy = flags & IS_OLD_COPY;
+    self->ban = (enum identity_ban)(flags & BANS);
     ftk_reader_copy(&reader, self->uuid, MEMBERS_UUID_BYTES);
     ftk_reader_copy(&reader, self->cluster, MEMBERS_UUID_BYTES);
     self->id = ftk_reader_u32(&reader);
     self->starts = ftk_reader_u64(&reader);
     self->start_count = ftk_reader_u8(&reader);
     reader.failed |= self->start_count == 0 || self->start_count > FRAME_STARTS_MAX ||
-                     self->starts < self->start_count || (flags & ~(IS_FOUNDER | IS_OLD_COPY)) != 0;
+                     self->starts < self->start_count || (flags & ~(IS_FOUNDER | BANS)) != 0;
     for (uint32_t i = 0; !reader.failed && i < self->start_count; i++) {
         self->history[i].nonce = ftk_reader_u64(&reader);
         self->history[i].position = ftk_reader_u64(&reader);
@@ -111,6 +120,24 @@ identity_decode(struct node *node, struct ftk_span record)
     return FTK_OK;
 }
 
+static ftk_status
+identity_found(struct node *node)
+{
+    struct identity *self = &node->identity;
+    uint8_t predecessor[MEMBERS_UUID_BYTES];
+    bool succeeds;
+    ftk_status rc = found_check(node, predecessor, &succeeds);
+
+    if (rc != FTK_OK)
+        return rc;
+    uuid_draw(node, self->cluster);
+    if (succeeds)
+        cluster_id_succeed(self->cluster, predecessor);
+    self->id = 1;
+    self->founder = true;
+    return FTK_OK;
+}
+
 /* What cannot be opened is left as it is. */
 static ftk_status
 identity_admit(struct node *node)
@@ -121,12 +148,17 @@ identity_admit(struct node *node)
 
     FTK_TRY(machine_position(node->options.machine, 1, &position, NULL));
     if (self->id == 0 && node->options.found)
-        rc = found_check(node);
+        rc = identity_found(node);
     else if (self->id == 0 && position.index > 0)
         rc = FTK_FAIL(FTK_CORRUPT,
                       "the node has a database but not its log. If the data was recovered or "
                       "restored, start it with --new; otherwise " OLD_COPY_ADVICE);
-    else if (self->old_copy)
+    else if (self->ban == BAN_REPLACED)
+        rc = FTK_FAIL(FTK_STATE,
+                      "node %" PRIu32 " belongs to a cluster that a recovery has replaced, and "
+                      "cannot start again: " REPLACED_ADVICE,
+                      self->id);
+    else if (self->ban != BAN_NONE)
         rc = FTK_FAIL(FTK_STATE, "node %" PRIu32 " was found to be an old copy: " OLD_COPY_ADVICE,
                       self->id);
     else if (self->id != 0 && node->options.found)
@@ -153,11 +185,6 @@ identity_open(struct node *node)
         self->version = 1;
     }
     FTK_TRY(identity_admit(node));
-    if (node->options.found) {
-        uuid_draw(node, self->cluster);
-        self->id = 1;
-        self->founder = true;
-    }
     if (self->start_count == FRAME_STARTS_MAX)
         memmove(self->history, self->history + 1, --self->start_count * sizeof(self->history[0]));
     self->history[self->start_count++] =
@@ -295,10 +322,17 @@ peer_meet(struct node *node, struct peer *peer, const struct frame_hello *hello)
 struct peer *
 identity_judge(struct node *node, const struct frame_hello *hello, enum frame_reason *reason_out)
 {
-    ftk_status rc = addressee_judge(node, hello);
     const struct member *member;
     struct peer *peer;
+    ftk_status rc;
 
+    if (node->identity.id != 0 && cluster_id_succeeds(node->identity.cluster, hello->cluster)) {
+        *reason_out = FRAME_REPLACED;
+        FTK_FAIL(FTK_FOREIGN, "%s belongs to the cluster that this one has replaced, and must stop",
+                 hello->peer_address);
+        return NULL;
+    }
+    rc = addressee_judge(node, hello);
     *reason_out = rc == FTK_WOULDBLOCK ? FRAME_LATER : FRAME_REFUSED;
     if (rc != FTK_OK)
         return NULL;
@@ -326,6 +360,28 @@ identity_judge(struct node *node, const struct frame_hello *hello, enum frame_re
     return NULL;
 }
 
+/* The caller stops the node next.  It has stopped already if the record could not be queued. */
+static void
+identity_ban(struct node *node, enum identity_ban ban)
+{
+    node->identity.ban = ban;
+    node->identity_write = identity_save(node);
+    if (node->stopped)
+        node->identity.ban = BAN_NONE;
+}
+
+void
+identity_replaced(struct node *node, const char *address, const uint8_t *successor)
+{
+    FTK_ASSERT(cluster_id_succeeds(successor, node->identity.cluster));
+    identity_ban(node, BAN_REPLACED);
+    node__check(node,
+                FTK_FAIL(FTK_STATE,
+                         "node %" PRIu32 " stops for good, because the recovered cluster "
+                         "%08" PRIx32 " has replaced its own, according to %.60s: " REPLACED_ADVICE,
+                         node->identity.id, ftk_get_be32(successor), address));
+}
+
 void
 identity_refused(struct node *node, uint32_t by, enum frame_reason reason)
 {
@@ -337,9 +393,7 @@ identity_refused(struct node *node, uint32_t by, enum frame_reason reason)
                                    " was removed from the cluster, according to node %" PRIu32,
                                    self->id, by));
     } else if (reason == FRAME_OLD_COPY) {
-        self->old_copy = true;
-        node->identity_write = identity_save(node);
-        self->old_copy = !node->stopped;
+        identity_ban(node, BAN_OLD_COPY);
         node__check(node,
                     FTK_FAIL(FTK_STATE,
                              "node %" PRIu32 " runs on an old copy of its directory, according "

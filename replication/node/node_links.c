@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "protocol/cluster_id.h"
 #include "replication/node/cluster_node_internal.h"
 
 enum {
@@ -93,6 +94,17 @@ node_has_older_member(const struct node *node)
     return false;
 }
 
+uint32_t
+node_unreachable_members(struct node *node)
+{
+    const struct members *members = group_members(node->groups);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < members->count; i++)
+        count += !node__reaches(node, members->at[i].id);
+    return count;
+}
+
 /* The lower id dials first, by more than a greeting takes: two links that cross end each other. */
 static uint64_t
 dial_time(struct node *node, const struct peer *peer)
@@ -160,6 +172,23 @@ link_refuse(struct node_link *link, enum frame_reason reason)
     if (link->peer != NULL)
         link->peer->dial_ms =
             link->node->now_ms + REFUSED_ELECTIONS * link->node->options.election_ms;
+    link_end(link);
+}
+
+/* Tell the other end that its cluster has this successor, and end the link.  An earlier `version`
+ * stops for good only as an old copy. */
+static void
+link_dismiss(struct node_link *link, uint64_t version, const uint8_t *successor)
+{
+    struct frame refuse = {
+        .kind = FRAME_REFUSE, .reason = FRAME_REPLACED, .bytes = {successor, CLUSTER_ID_BYTES}};
+
+    if (version < FRAME_VERSION_REPLACES) {
+        FTK_FAIL(FTK_STATE, "a recovery has replaced the cluster of the older node");
+        link_refuse(link, FRAME_OLD_COPY);
+        return;
+    }
+    link_add(link, &refuse);
     link_end(link);
 }
 
@@ -341,6 +370,11 @@ hello_receive(struct node_link *link, const struct frame *frame)
         return FTK_OK;
     }
     peer = identity_judge(link->node, &hello, &reason);
+    if (peer == NULL && reason == FRAME_REPLACED) {
+        node__complain(link->node, "%s", ftk_error_last()->text);
+        link_dismiss(link, frame->version_max, link->node->identity.cluster);
+        return FTK_OK;
+    }
     if (peer == NULL) {
         if (reason == FRAME_LATER)
             link_end(link);
@@ -487,6 +521,26 @@ identify_receive(struct node_link *link, const struct frame *frame, const char *
 
 /* ---- frames ---- */
 
+/* It counts only from a member's link or address, and with the id of a true successor.  The node
+ * passes it on, because a standby may never dial that address. */
+static void
+replacement_receive(struct node_link *link, struct ftk_span successor)
+{
+    struct node *node = link->node;
+    const struct peer *from = link->peer;
+
+    link_end(link);
+    if (from == NULL || successor.size != CLUSTER_ID_BYTES)
+        return;
+    if (!cluster_id_succeeds(successor.bytes, node->identity.cluster))
+        return;
+    for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (link_is_ready(peer->link))
+            link_dismiss(peer->link, peer->version, successor.bytes);
+    }
+    identity_replaced(node, from->peer_address, successor.bytes);
+}
+
 static void
 refuse_receive(struct node_link *link, const struct frame *frame)
 {
@@ -524,7 +578,10 @@ frame_receive(struct node_link *link, struct ftk_span bytes, bool *joined_out)
     if (rc != FTK_OK)
         return rc;
     if (frame.kind == FRAME_REFUSE) {
-        refuse_receive(link, &frame);
+        if (frame.reason == FRAME_REPLACED)
+            replacement_receive(link, frame.bytes);
+        else
+            refuse_receive(link, &frame);
         return FTK_OK;
     }
     if (link->state == LINK_GREETING && frame.kind == FRAME_HELLO)
@@ -839,7 +896,8 @@ void
 links_end(struct node *node)
 {
     for (struct node_link *link = node->links; link != NULL; link = link->next) {
-        ftk_buffer_clear(&link->out);
+        if (link->state != LINK_ENDED || node->identity.ban != BAN_REPLACED)
+            ftk_buffer_clear(&link->out);
         link_end(link);
     }
 }

@@ -255,7 +255,7 @@ log_turn(struct node *node)
 {
     struct write_job *write;
 
-    if (node->log_busy || (node->stopped && !node->identity.old_copy))
+    if (node->log_busy || (node->stopped && node->identity.ban == BAN_NONE))
         return;
     if (!write_is_due(node))
         return;

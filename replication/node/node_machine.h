@@ -82,8 +82,9 @@ struct node_databases {
     void (*drop)(void *context, struct node_machine machine); /* close it, and remove its files */
     /* At a start: remove the files of databases that have left this catalog. */
     void (*sweep)(void *context, struct ftk_span catalog);
-    /* Before a cluster is founded: add the names of the databases that it starts with, each with a
-     * terminating zero.  Their nonce is 0.  errors: FTK_INVALID (there are other directories). */
+    /* Before a cluster is founded: add the names of the directories that a recovery has left, each
+     * with a terminating zero.  An unpartitioned database's is its name, and a partition's begins
+     * with "DATABASE.".  errors: FTK_NOTFOUND (no recovery), FTK_INVALID (other directories). */
     ftk_status (*seeds)(void *context, struct ftk_buffer *names);
     /* The ids of the databases that have new entries or have failed since the last call, and their
      * number.  If that exceeds NODE_WOKEN_MAX, the others are left out.  It never waits. */

@@ -8,6 +8,7 @@
  *   - A replacement inherits the zone, weight and planned copies of the node that it replaces.
  *   - The plan drops nodes that are draining, leaving, embedded or read replicas.
  *   - It drops nodes that are lost (node_repair.c), and planned copies that no longer fit a disk.
+ *   - It fills the *vacant* places of a recovered database, whose nodes are no members.
  *   - A move begins where the plan differs from the copies, and is cancelled if the plan changes.
  *   - Splits advance (node_splits.c).  The source of a split does not move.
  *   - A move ends when the partition's leader reports its last configuration (group_partition.c).
@@ -253,13 +254,39 @@ space_check(const struct draft *draft)
     return FTK_OK;
 }
 
+/* The plan of this database has a vacant place, and no other place that must change. */
+static bool
+awaits_nodes(const struct draft *draft, const struct layout_database *database)
+{
+    const struct members *members = group_members(draft->node->groups);
+    bool is_vacant = false;
+
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        for (uint32_t i = 0; i < database->copies; i++) {
+            const uint32_t id = database->partitions[n].planned[i];
+
+            if (members_has_removed(members, id))
+                is_vacant = true;
+            else if (placement_index(&draft->members, id) == draft->members.count ||
+                     layout_node_get(&draft->layout, id).draining)
+                return false;
+        }
+    }
+    return is_vacant;
+}
+
 static ftk_status
 draft_plan(struct draft *draft, enum placement_goal goal)
 {
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = 0; rc == FTK_OK && i < draft->layout.database_count; i++)
-        rc = placement_plan(&draft->layout, &draft->layout.databases[i], &draft->members, goal);
+    for (uint32_t i = 0; rc == FTK_OK && i < draft->layout.database_count; i++) {
+        struct layout_database *database = &draft->layout.databases[i];
+
+        rc = placement_plan(&draft->layout, database, &draft->members, goal);
+        if (rc == FTK_STATE && awaits_nodes(draft, database)) /* there are too few zones yet */
+            rc = FTK_OK;
+    }
     return rc;
 }
 
@@ -659,6 +686,10 @@ needs_repair(const struct draft *draft)
     const struct members *members = group_members(draft->node->groups);
     uint64_t incoming[LAYOUT_NODES_MAX];
 
+    for (uint32_t i = 0; i < draft->layout.database_count; i++) {
+        if (awaits_nodes(draft, &draft->layout.databases[i]))
+            return true;
+    }
     placement_incoming(&draft->layout, &draft->members, incoming);
     for (uint32_t i = 0; i < draft->members.count; i++) {
         if (incoming[i] > draft->members.free_bytes[i])

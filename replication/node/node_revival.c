@@ -227,7 +227,7 @@ revival_turn(struct group *group)
     if (configuration_force(group, &members) != FTK_OK)
         node__complain(node, "cannot revive %s, will retry: %s", group_name(group).text,
                        ftk_error_last()->text);
-    else
+    else if (last > 1 || revivals_of(group) > 1) /* a recovery has reported its own losses */
         ftk_log(node->options.log, FTK_LOG_WARNING,
                 "%s is revived from this copy; any commits after entry %" PRIu64 " are lost",
                 group_name(group).text, last);

@@ -139,6 +139,7 @@ log_compare(struct rfl_streams *streams, const struct catalog_database *entry,
          rfl_stream_describe(streams, group->stream, group->index).term != group->cursor.term))
         return;
     group->last = stream.last;
+    group->last_term = rfl_stream_describe(streams, group->stream, group->last).term;
     for (uint64_t index = group->index + 1; index <= group->last; index++) {
         uint8_t type = rfl_stream_describe(streams, group->stream, index).type;
 
@@ -166,6 +167,7 @@ offline__group_find(const struct offline_node *node, const struct catalog_databa
         group->cursor.term = at.term;
     }
     group->last = group->index;
+    group->last_term = group->cursor.term;
     if (node->streams != NULL && group->index > 0)
         log_compare(node->streams, entry, group);
 out:
@@ -182,23 +184,46 @@ has_position(const struct offline_node *node, const struct catalog_database *cop
     return rc != FTK_OK || group.index != 0;
 }
 
+uint32_t
+offline__node_id(const struct offline_node *node)
+{
+    struct ftk_reader record = {0};
+
+    if (node->streams == NULL)
+        return 0;
+    record.left = rfl_stream_info(node->streams, 0).state;
+    ftk_reader_span(&record, NODE_ID_OFFSET);
+    return ftk_reader_u32(&record);
+}
+
 /* Without the log the node's id is unknown, and only the directories show what it has. */
-bool
-offline__copy_find(const struct offline_node *node, const struct layout_database *database,
-                   uint32_t n, struct catalog_database *copy)
+static bool
+copy_find(const struct offline_node *node, const struct layout_database *database, uint32_t n,
+          struct catalog_database *copy)
 {
     const struct layout_partition *partition = layout_entry(database, n);
 
-    if (node->streams != NULL) {
-        struct ftk_reader record = {.left = rfl_stream_info(node->streams, 0).state};
-
-        ftk_reader_span(&record, NODE_ID_OFFSET);
-        return catalog_copy(database, n, ftk_reader_u32(&record), copy);
-    }
+    if (node->streams != NULL)
+        return catalog_copy(database, n, offline__node_id(node), copy);
     for (uint32_t i = 0; i <= database->copies; i++) {
         uint32_t id = i < database->copies ? partition->nodes[i] : partition->move.to;
 
         if (catalog_copy(database, n, id, copy) && has_position(node, copy))
+            return true;
+    }
+    return false;
+}
+
+bool
+offline__entry_find(const struct offline_node *node, uint32_t group, struct catalog_database *entry)
+{
+    const struct layout_database *database = layout_find_group(&node->layout, group);
+    struct ftk_reader reader = catalog_begin(ftk_buffer_span(&node->catalog));
+
+    if (database != NULL)
+        return copy_find(node, database, layout_entry_of(database, group), entry);
+    while (catalog_next(&reader, entry)) {
+        if (entry->id == group)
             return true;
     }
     return false;
@@ -226,11 +251,24 @@ entry_find(const struct offline_node *node, const char *dir_name, struct catalog
         const struct layout_database *database = &node->layout.databases[i];
 
         for (uint32_t n = 0; n < layout_entry_count(database); n++) {
-            if (offline__copy_find(node, database, n, entry) && is_in(entry, dir_name))
+            if (copy_find(node, database, n, entry) && is_in(entry, dir_name))
                 return true;
         }
     }
     return false;
+}
+
+ftk_status
+offline__members_read(const struct offline_redis *redis, struct members *members_out)
+{
+    struct ftk_buffer note = {0};
+    struct machine_position at;
+    ftk_status rc = machine_position(redis->machine, 1, &at, &note);
+
+    if (rc == FTK_OK)
+        rc = members_decode(ftk_buffer_span(&note), members_out);
+    ftk_buffer_release(&note);
+    return rc;
 }
 
 /* Another member may have commits that never reached this node.  A note in the log may add one. */
@@ -238,22 +276,18 @@ static ftk_status
 alone_check(const struct offline_node *node)
 {
     struct offline_group group = {0};
-    struct ftk_buffer note = {0};
-    struct machine_position at;
     struct members members;
     bool is_alone;
     ftk_status rc;
 
     FTK_TRY(offline__group_find(node, NULL, &group));
-    FTK_TRY(machine_position(node->redis.machine, 1, &at, &note));
-    FTK_TRY(members_decode(ftk_buffer_span(&note), &members));
+    FTK_TRY(offline__members_read(&node->redis, &members));
     is_alone = members.count == 1 && !group.gap;
     for (uint64_t index = group.index + 1; index <= group.last; index++)
         is_alone &= rfl_stream_describe(node->streams, group.stream, index).type != MACHINE_NOTE;
     if (!is_alone)
         rc = FTK_ANSWER(FTK_STATE, "other members of its cluster may have later commits");
 out:
-    ftk_buffer_release(&note);
     ftk_free(group.path);
     return rc;
 }

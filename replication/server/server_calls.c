@@ -602,7 +602,8 @@ choose_kind(struct call *call)
                call->bytes.size <= REQUEST_PIECE_BYTES && work_fits(call);
     request->kind = session->read_only ? NODE_READ_LOCAL : NODE_READ;
     request->index_min = session->read_only ? session->groups[request->group - 1].after : 0;
-    request->stale_ms_max = session->read_only ? session->server->options.stale_ms_max : 0;
+    request->stale_ms_max =
+        session->read_only && !session->takes_any_lag ? session->server->options.stale_ms_max : 0;
     return session->reads == 0 || (session->run == session->server->pass && !call->whole_shard);
 }
 

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 
 #include "ftk/mem.h"
-#include "replication/server/server_internal.h"
 #include "replication/server/server_cursors.h"
+#include "replication/server/server_internal.h"
 #include "replication/server/server_snapshot.h"
 
 enum { LABEL_BYTES_MAX = 1024 }; /* of a client's name, its library's, and that one's version */
@@ -94,9 +94,16 @@ server__reset(struct command *command)
 void
 server__readonly(struct command *command)
 {
+    const bool takes_any = command->count == 2 && server__is(command->arguments[1].bytes, "any");
+
+    if (command->count > 1 && !takes_any) {
+        server__syntax_error(command);
+        return;
+    }
     if (!server__knows_writes(command))
         return;
     command->session->read_only = true;
+    command->session->takes_any_lag = takes_any;
     server__ok(command);
 }
 

@@ -812,7 +812,7 @@ server__database_serves(struct command *command, uint32_t group, bool writes)
     if (writes)
         serves = status.writable;
     else if (command->session->read_only)
-        serves = status.stale_ms <= server->options.stale_ms_max;
+        serves = command->session->takes_any_lag || status.stale_ms <= server->options.stale_ms_max;
     else
         serves = status.role == NODE_LEADER;
     if (!serves)

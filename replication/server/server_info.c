@@ -40,6 +40,7 @@ info_server(struct report *report)
 {
     const struct server *server = report->server;
     uint64_t seconds = (server->now_ms - server->started_ms) / 1000;
+    char cluster[SERVER_ID_CHARACTERS + 1];
 
     words(report, "redis_version", SERVER_REDIS_VERSION);
     ftk_buffer_printf(&report->text, "kiln_version:%d.%d.%d\r\n", KILN_VERSION_MAJOR,
@@ -50,6 +51,11 @@ info_server(struct report *report)
     number(report, "server_time_usec", server->options.host.wall_us(server->options.host.context));
     number(report, "uptime_in_seconds", seconds);
     number(report, "uptime_in_days", seconds / 86400);
+    if (report->node.id != 0) {
+        server__hex(report->node.cluster, cluster);
+        words(report, "cluster_id", cluster);
+        number(report, "unreachable_members", node_unreachable_members(server->options.node));
+    }
     of_host(report, "server");
 }
 

@@ -163,6 +163,7 @@ struct session {
     struct session_access *access; /* owned, or NULL */
     bool gave_password;            /* that of the default user */
     bool resp3, read_only, no_evict;
+    bool takes_any_lag;               /* with read_only: READONLY ANY */
     bool snapshots_on, snapshots_off; /* after KILN.SNAPSHOT ON; after OFF */
     enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
 
@@ -181,9 +182,9 @@ struct session {
     struct transaction transaction;
     struct session_shell shell;
     struct server_cursor *cursor; /* owned, or NULL */
-    struct server_task *task; /* or NULL */
-    uint8_t *doubted;         /* the element of server.doubted that counts it, or NULL */
-    struct session *walk;     /* the last one that its CLIENT LIST or CLIENT KILL has seen */
+    struct server_task *task;     /* or NULL */
+    uint8_t *doubted;             /* the element of server.doubted that counts it, or NULL */
+    struct session *walk;         /* the last one that its CLIENT LIST or CLIENT KILL has seen */
     /* The rest of a reply that is made in steps; when its command has ended, it leaves in steps. */
     struct ftk_buffer gathered;
     size_t gathered_given;
@@ -255,7 +256,7 @@ struct server {
     struct backup_stream *streams; /* backups and restores */
     struct hold *holds;            /* these two are of server_snapshot.h */
     struct pin_set *pin_sets;
-    size_t suspensions; /* pins that may suspend a query */
+    size_t suspensions;            /* pins that may suspend a query */
     struct server_cursor *cursors; /* these three are of server_cursors.h */
     size_t cursor_count;
     uint64_t cursors_watch_ms;
@@ -529,7 +530,7 @@ uint64_t server__batches_start(struct server *server);
 bool server__shell_database(const struct session *session, char name_out[CATALOG_NAME_MAX + 1]);
 void server__shell_input(struct command *command);
 void server__shell_refuse(struct command *command); /* KILN.SHELL READ and WRITE */
-void server__shell_sql(struct command *command); /* KILN.SESSION */
+void server__shell_sql(struct command *command);    /* KILN.SESSION */
 void server__shell_more(struct command *command);
 void server__shell_cancel(struct command *command);
 void server__shell_close(struct session *session);

@@ -124,9 +124,10 @@ splits_describe(const struct layout_database *database, const struct overview *o
 
 static void
 database_describe(const struct layout *layout, const struct layout_database *database,
-                  const struct overview *overview, struct ftk_buffer *text)
+                  const struct overview *overview, const struct members *members,
+                  struct ftk_buffer *text)
 {
-    uint32_t led = 0, pinned = 0;
+    uint32_t led = 0, pinned = 0, vacant = 0;
     uint64_t bytes = 0;
 
     for (uint32_t n = 0; n < database->partition_count; n++) {
@@ -136,12 +137,14 @@ database_describe(const struct layout *layout, const struct layout_database *dat
         led += report != NULL && report->leader != 0;
         bytes += report != NULL ? report->bytes : 0;
         pinned += database->partitions[n].pinned;
+        for (uint32_t i = 0; i < database->copies; i++)
+            vacant += members_has_removed(members, database->partitions[n].nodes[i]);
     }
     ftk_buffer_printf(text,
                       "database name=%s partitions=%" PRIu32 " copies=%" PRIu32 " led=%" PRIu32
-                      " pinned=%" PRIu32 " bytes=%" PRIu64 "\n",
+                      " pinned=%" PRIu32 " bytes=%" PRIu64 " vacant=%" PRIu32 "\n",
                       database->name, database->partition_count, database->copies, led, pinned,
-                      bytes);
+                      bytes, vacant);
     if (database->split.is_used)
         splits_describe(database, overview, text);
     for (uint32_t n = 0; n < database->partition_count; n++) {
@@ -171,7 +174,7 @@ plan_reply(struct command *command, const struct layout *layout)
         const struct layout_database *database = &layout->databases[i];
 
         if (server__right_on(command->session, users_span(database->name)) != USERS_NONE)
-            database_describe(layout, database, overview, &text);
+            database_describe(layout, database, overview, first.members, &text);
     }
     server__text(command, &text, false);
 }

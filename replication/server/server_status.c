@@ -82,6 +82,7 @@ placed_json(struct survey *survey, const struct layout_database *database, uint3
             ftk_json_append(
                 &copies,
                 copy_json(&(struct overview_member){.id = place->nodes[i], .voter = true}, 0));
+        degraded |= members_has_removed(survey->members, place->nodes[i]); /* a vacant place */
         ftk_json_append(&planned, json_integer(place->planned[i]));
         tally_of(survey, place->nodes[i])->copies++;
         tally_of(survey, place->nodes[i])->bytes += report->bytes;

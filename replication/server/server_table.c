@@ -126,7 +126,7 @@ static const struct local_command commands[] = {
      "Reset the connection to its initial state", NEEDS_NOTHING},
     {"select", 2, QUICK | LOCAL_PIPELINED, server__select, "connection",
      "Choose database 0, the only one", NEEDS_LOGIN},
-    {"readonly", 1, QUICK | LOCAL_CONNECTION | LOCAL_CHANGES, server__readonly, "cluster",
+    {"readonly", -1, QUICK | LOCAL_CONNECTION | LOCAL_CHANGES, server__readonly, "cluster",
      "Read this node's own state, which may lag the leader's", NEEDS_LOGIN},
     {"readwrite", 1, QUICK | LOCAL_CONNECTION | LOCAL_CHANGES, server__readwrite, "cluster",
      "Make reads linearizable again", NEEDS_LOGIN},

@@ -127,6 +127,7 @@ link_prepare(const struct utils_call *call, struct utils_link *link)
         utils_complain(call, "%s: the address must end with /DATABASE", call->arguments[0]);
         return UTILS_USAGE;
     }
+    client_any_lag_take(utils_link_client(link)); /* only --stale makes stale reads */
     link->creates =
         (utils_given(call, UTILS_CREATE) || names_input(call)) && !utils_given(call, UTILS_DRY_RUN);
     return database_reach(call, link);

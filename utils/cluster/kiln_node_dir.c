@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_node_dir.c -- reading a node's directory; kiln cluster recover and extract. */
+/* utils/cluster/kiln_node_dir.c -- reading a node's directory; kiln cluster extract. */
 #include "utils/cluster/kiln_node_dir.h"
 
 #include <dirent.h>
@@ -340,73 +340,6 @@ utils_node_dir_run(const struct utils_call *call)
         utils_complain(call, "note: for a database of a cluster, write kiln://%s",
                        call->arguments[0]);
     return result;
-}
-
-/* ---- kiln cluster recover ---- */
-
-struct summary {
-    uint32_t voters;
-    bool losses;
-};
-
-static void
-result_print(void *context, const struct offline_result *result)
-{
-    struct summary *summary = context;
-
-    summary->losses |= result->lost != NULL || result->warning != NULL;
-    if (result->name == NULL) {
-        summary->voters = result->voters;
-        printf("Redis data: %" PRIu64 " keys", result->count);
-    } else if (result->lost != NULL) {
-        printf("database %s: LOST: %s\n", result->name, result->lost);
-        return;
-    } else if (result->is_copy) {
-        printf("copy " OFFLINE_PARTITIONS_DIR "/%s: transaction %" PRIu64, result->name,
-               result->count);
-    } else {
-        printf("database %s: transaction %" PRIu64, result->name, result->count);
-    }
-    printf(", up to entry %" PRIu64 " of term %" PRIu64 "; %" PRIu64 " entries came from the log\n",
-           result->index, result->term, result->replayed);
-    if (result->warning != NULL)
-        printf("  LOST: the commits in its log, because %s\n", result->warning);
-    if (result->dropped)
-        printf("  it was being dropped, and is kept: drop it again if that was intended\n");
-    fflush(stdout);
-}
-
-int
-utils_cluster_recover(const struct utils_call *call)
-{
-    struct summary summary = {.losses = utils_given(call, UTILS_WITHOUT_LOG)};
-    struct offline_recovery recovery = {call->arguments[0], call->arguments[1],
-                                        utils_given(call, UTILS_WITHOUT_LOG), result_print,
-                                        .context = &summary};
-    char redis[PATH_MAX];
-    ftk_status rc = FTK_OK;
-
-    if (join(redis, recovery.dir, OFFLINE_REDIS_DIR))
-        rc = utils_secret_of_dir(call, redis, UTILS_SECRET_OPENS, &recovery.secret);
-    if (rc == FTK_OK)
-        rc = offline_recover(&recovery);
-    if (rc != FTK_OK)
-        return utils_fail(call, rc, "nothing was recovered");
-    if (recovery.without_log)
-        printf("\nLOST: every commit after these checkpoints, because the log was not read.");
-    printf("\nMay be lost: writes that the old cluster (%" PRIu32
-           " voter%s) acknowledged, but that "
-           "had not\nreached this node. Of several survivors, use the one with the highest term, "
-           "then entry.\nMay be new: the last entries from the log, which may never have been "
-           "acknowledged.\n\n"
-           "Keep the old members stopped. Create the new cluster with\n"
-           "    kilnd --dir %s --new%s\n"
-           "or KILN_NODE_FOUND, then add empty nodes with kiln cluster join.\n",
-           summary.voters, summary.voters == 1 ? "" : "s", recovery.new_dir,
-           recovery.secret == NULL               ? ""
-           : recovery.secret->passphrase != NULL ? " --passphrase-file FILE"
-                                                 : " --key-file FILE");
-    return summary.losses ? UTILS_LOSSES : UTILS_OK;
 }
 
 /* ---- kiln cluster extract ---- */

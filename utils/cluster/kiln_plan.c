@@ -28,6 +28,7 @@ static const struct utils_field database_fields[] = {
     UTILS_FIELD_NUMBER(utils_plan_database, led),
     UTILS_FIELD_NUMBER(utils_plan_database, pinned),
     UTILS_FIELD_NUMBER(utils_plan_database, bytes),
+    UTILS_FIELD_NUMBER(utils_plan_database, vacant),
     UTILS_FIELD_TEXT(utils_plan_database, name),
     {NULL, 0, 0},
 };
@@ -134,10 +135,10 @@ utils_plan_is_used(const struct utils_plan *plan)
 }
 
 bool
-utils_plan_is_led(const struct utils_plan *plan)
+utils_plan_is_sound(const struct utils_plan *plan)
 {
     for (size_t i = 0; i < plan->database_count; i++) {
-        if (plan->databases[i].led < plan->databases[i].partitions)
+        if (plan->databases[i].led < plan->databases[i].partitions || plan->databases[i].vacant > 0)
             return false;
     }
     return true;
@@ -215,6 +216,9 @@ database_print(const struct utils_plan_database *database)
         printf("; %" PRIu64 " placed by hand", database->pinned);
     if (database->led < database->partitions)
         printf("; %" PRIu64 " WITHOUT A LEADER", database->partitions - database->led);
+    if (database->vacant > 0)
+        printf("; %" PRIu64 " COPIES ARE MISSING until %" PRIu64 " zones have taken them",
+               database->vacant, database->copies);
     putchar('\n');
 }
 

@@ -17,6 +17,7 @@ struct utils_plan_node {
 
 struct utils_plan_database {
     uint64_t partitions, copies, led, pinned, bytes;
+    uint64_t vacant; /* copies that it lacks since a recovery */
     char name[UTILS_PLAN_NAME_BYTES];
 };
 
@@ -48,7 +49,8 @@ ftk_status utils_plan_parse(kiln_reply *reply, struct utils_plan *plan_out);
 void utils_plan_release(struct utils_plan *plan);
 
 bool utils_plan_is_used(const struct utils_plan *plan); /* there are partitions or zones */
-bool utils_plan_is_led(const struct utils_plan *plan);  /* every partition has a leader */
+/* Every partition has a leader, and a node for each of its copies. */
+bool utils_plan_is_sound(const struct utils_plan *plan);
 /* Why the move makes no progress; NULL: it does, or waits for its turn. */
 const char *utils_plan_obstacle(const struct utils_plan_move *move);
 /* Print the tables, with at most `moves_max` moves. */

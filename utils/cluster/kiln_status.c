@@ -389,7 +389,7 @@ utils_cluster_status(const struct utils_call *call)
         result = members_survey(&job, &view, rows, &leader, &settles);
     }
     plan_ask(&job, &view, &plan);
-    if (result == UTILS_OK && !utils_plan_is_led(&plan))
+    if (result == UTILS_OK && !utils_plan_is_sound(&plan))
         result = UTILS_DEGRADED;
     if (!utils_given(call, UTILS_JSON))
         table_print(&view, rows, leader, &plan);

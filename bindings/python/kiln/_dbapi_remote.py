@@ -42,7 +42,7 @@ LIMITS = {sqlite3.SQLITE_LIMIT_LENGTH: _VALUES_BYTES_MAX, sqlite3.SQLITE_LIMIT_A
 
 
 def _as_dbapi(error: Error) -> Exception:
-    return error if isinstance(error, sqlite3.Error) else translated(error)
+    return error if isinstance(error, sqlite3.Error) else translated(error, remote=True)
 
 
 class RemoteStatement:
@@ -294,5 +294,5 @@ class RemoteSession:
         message = message or str(error or "interrupted")
         if message.startswith("no such function"):
             message += "; a node cannot run Python functions"
-        raise failure(status, message, code,
+        raise failure(status, message, code, remote=True,
                       retry=self._is_lost and status not in _NOT_PASSING)

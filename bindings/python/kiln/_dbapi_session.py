@@ -46,14 +46,16 @@ class BadSecretError(sqlite3.DatabaseError, _library.BadSecretError):
     __module__ = "kiln.dbapi"
 
 
-def failure(status: int, message: str, code: int = 0, *, retry: bool = False) -> Exception:
+def failure(status: int, message: str, code: int = 0, *, retry: bool = False,
+            remote: bool = False) -> Exception:
     """The exception that the module sqlite3 raises for this extended result code."""
+    is_unserved = remote and status == c.KILN_TIMEOUT and code == 0  # no lock has caused it
     if code == 0 and status == c.KILN_TOOBIG:
         code = sqlite3.SQLITE_TOOBIG
     elif code <= sqlite3.SQLITE_ERROR:
         code = _PRIMARY.index(_CODES.get(status, "ERROR")) + 1
     primary = dict(enumerate(_PRIMARY, 1)).get(code & 0xFF, "ERROR")
-    if primary == "BUSY":
+    if primary == "BUSY" and not is_unserved:
         message = f"database is locked: {message}"
     elif status == c.KILN_CANCELED and "an operator has" not in message:
         message = "interrupted"  # programs such as Datasette compare the whole text
@@ -72,10 +74,10 @@ def failure(status: int, message: str, code: int = 0, *, retry: bool = False) ->
     return error
 
 
-def translated(error: _library.Error) -> Exception:
+def translated(error: _library.Error, *, remote: bool = False) -> Exception:
     if isinstance(error, _library.StateError):
         return sqlite3.ProgrammingError(str(error))
-    return failure(error.status, str(error))
+    return failure(error.status, str(error), remote=remote)
 
 
 class Text(NamedTuple):

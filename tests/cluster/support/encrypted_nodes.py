@@ -112,8 +112,8 @@ def live(name, key):
     assert (notes(cluster, "shop"), notes(cluster, "parts")) == (3000, 1000)
     cluster.manage("user add", MARKER, "@all=admin", text="a password\n")
     late.kill()
-    kiln("cluster", "recover", name + "/c", name + "/recovered", *(NEW if key else ()), status=6)
     cluster.stop()
+    kiln("cluster", "recover", name + "/c", name + "/b", name + "/recovered", *(NEW if key else ()))
     ENVIRONMENT.clear()
     ENVIRONMENT.update(os.environ)
     lines = set(open(name + ".writes"))
@@ -152,6 +152,8 @@ def check_an_encrypted_cluster_never_writes_the_marker():
     expect(recovered.ask("GET", "during"), "NOAUTH")
     recovered.stop()
     expect(kiln("count", "secret/recovered/databases/shop", "notes", *NEW), "3000")
+    assert sum(int(kiln("count", path, "notes", *NEW, "--stale"))
+               for path in glob.glob("secret/recovered/databases/parts.*")) == 1000
 
 
 # ---- wrong keys ----

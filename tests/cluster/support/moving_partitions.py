@@ -223,9 +223,9 @@ def check_recover(count: int) -> None:
     soon(lambda: sum(map(keys_in, range(PARTITIONS))) == count)
     reap(process := kill(5))
     done = run("cluster", "recover", directory(5), "rescued")
-    assert done.returncode == 6 and "6 of its 6 partitions" in done.stdout, done
+    assert done.returncode == 0 and "6 of its 6 partitions" in done.stdout, done
     expect(sum(len(run("scan", path, "k").stdout.splitlines())
-               for path in glob.glob("rescued/partitions/*")), count)
+               for path in glob.glob("rescued/databases/shop.*")), count)
     assert "databases/shop.0\n" in run("list", directory(5)).stderr
     revive(5, process)
 

@@ -26,6 +26,7 @@ db.commit()"""
 
 class Proxied(Node):
     """`fault` is a word, and what the next request with it loses: "request" or "reply".
+    Bytes in that place are sent as the reply, and the node gets no request.
 
     The client's connection then breaks.  `held` keeps the node's, and the request.
     """
@@ -54,6 +55,9 @@ class Proxied(Node):
                     self.names.update(re.findall(rb"ONCE\r\n\S+\r\n(\S+)", data))
                 if ready is near and self.fault and self.fault[0] in data:
                     (_, lost), self.fault = self.fault, None
+                    if isinstance(lost, bytes):
+                        near.sendall(lost)
+                        continue
                     if lost == "request":
                         self.held = far.dup(), data
                         return
@@ -177,6 +181,19 @@ def a_lost_reply_is_recovered():
             expect(failure(db.execute, large), "InDoubtError: the statement has committed")
     with losing(node, b"DELETE", "reply"):
         assert db.execute("DELETE FROM t").rowcount == 7
+
+
+def a_doubt_that_is_resolved_is_not_quoted():
+    node = single()
+    url = database(node.announced)
+    doubt = b"it may or may not take effect"
+    for reply in (b"-UNKNOWN %s\r\n" % doubt,
+                  b"%%2\r\n+status\r\n:23\r\n+message\r\n$%d\r\n%s\r\n" % (len(doubt), doubt)):
+        db = begun(url)
+        with losing(node, b"COMMIT", reply):
+            message = failure(db.execute, "COMMIT")
+        assert "has no effect" in message and "may" not in message, message
+        assert values(db) == []
 
 
 def a_delayed_request_cannot_commit_after_its_fence():
@@ -303,7 +320,8 @@ def a_frozen_host_is_passed_over():
     assert values(writer) == [1]
 
 
-run([a_lost_reply_is_recovered, a_delayed_request_cannot_commit_after_its_fence,
+run([a_lost_reply_is_recovered, a_doubt_that_is_resolved_is_not_quoted,
+     a_delayed_request_cannot_commit_after_its_fence,
      a_process_reuses_its_own_client_names,
      only_a_silent_client_loses_the_lock, five_hundred_readers_leave_room_for_a_writer,
      each_limit_is_refused_by_name, a_planned_change_of_leader_leaves_no_doubt,
