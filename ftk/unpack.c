@@ -524,7 +524,7 @@ link_refuse(const char *name, const char *problem)
     name_keep(kept, name);
     return FTK_FAIL(FTK_INVALID,
                     "%.60s is a link %s; unpack the archive, or pack it with tar -h "
-                    "--hard-dereference",
+                    "--hard-dereference or without zip -y",
                     kept, problem);
 }
 

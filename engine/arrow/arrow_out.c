@@ -26,7 +26,6 @@ arrow_out_new(const struct arrow_out_options *options, struct arrow_out **result
     result->options = *options;
     if (options->batch_rows == 0)
         result->options.batch_rows = BATCH_ROWS;
-    FTK_TRY(ftk_alloc(ARROW_OUT_NODES_MAX * sizeof(struct arrow_node *), (void **)&result->nodes));
     FTK_TRY(arrow__node_new(result, NULL, (struct ftk_text){"", 0}, &result->root));
     result->root->kind = KILN_GROUP;
     if (options->has_ids)
@@ -125,6 +124,8 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
     }
     if (format != NULL)
         FTK_TRY(arrow__format_set(leaf, (struct ftk_text){format, strlen(format)}));
+    else if (!has_arrays)
+        FTK_TRY(arrow__written_format_set(column, declared));
     if (is_array || column->target.kind == KILN_GROUP)
         column->reading = ARROW_READS_JSON;
     else if (column->target.kind == KILN_DATETIME)
@@ -137,6 +138,17 @@ column_declare(struct arrow_out *result, struct arrow_node *column, const char *
     arrow_out_shapes(result, kiln_shapes_of_type(given));
 out:
     return rc;
+}
+
+ftk_status
+arrow_out_declare(struct arrow_out *result, const char *name, const char *declared)
+{
+    struct arrow_node *column =
+        arrow__member_find(result->root, (struct ftk_text){name, strlen(name)});
+
+    FTK_ASSERT(!result->is_sql && result->row_count == 0);
+    return column != NULL && declared != NULL ? arrow__written_format_set(column, declared)
+                                              : FTK_OK;
 }
 
 void
@@ -435,12 +447,15 @@ is_map(const struct arrow_node *node)
 static bool
 lacks_type(const struct arrow_node *node)
 {
-    if (node->other != NULL)
+    const bool is_too_deep = node->depth >= ARROW_OUT_DEPTH_MAX;
+
+    if (node->other != NULL || node->is_rest)
         return true;
     switch (node->kind) {
     case ARROW_KIND_LITERAL: return true;
-    case ARROW_KIND_LIST: return node->element->is_json;
-    case KILN_GROUP: return node->depth > 0 && node->member_count == 0;
+    case ARROW_KIND_LIST: return node->element->is_json || is_too_deep;
+    case KILN_GROUP:
+        return node->depth > 0 && (node->member_count == 0 || node->rest != NULL || is_too_deep);
     default: return false;
     }
 }

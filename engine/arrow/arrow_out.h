@@ -17,7 +17,6 @@
  * docs/reference/arrow.md has the types.  The calls that add rows, and arrow_out_finish, return:
  *
  *   FTK_CONSTRAINT  a value is not valid for its column, which the message names
- *   FTK_TOOBIG      there are too many columns, or they are nested too deeply
  *   FTK_NOMEM, and the errors of writing the temporary file
  *
  * After an error the result can only be released.
@@ -66,6 +65,8 @@ ftk_status arrow_out_remember(struct arrow_out *result, kiln_slice types);
  * instead, and the types are those of each container that it names.  Its expressions take none.
  * With `txn` NULL the call only notes those, and arrow_out_remember may follow. */
 ftk_status arrow_out_recall(struct arrow_out *result, kiln_txn *txn, const char *source);
+/* For records, after arrow_out_recall: CREATE TABLE gives a column this type, which may be NULL. */
+ftk_status arrow_out_declare(struct arrow_out *result, const char *name, const char *declared);
 /* Does a statement name this container? */
 bool arrow_out_names(const char *statement, kiln_slice container);
 
@@ -111,11 +112,15 @@ ftk_status arrow_out_stream(struct arrow_out *result, struct ArrowArrayStream *s
  */
 ftk_status arrow_types_write(const struct ArrowSchema *schema, char (*names)[KILN_NAME_MAX + 1],
                              kiln_slice earlier, char **text_out);
-/* Append `earlier` to `lines`, with another type for one column, whose name has no tab or line end.
- * With `replaces`, the column gets `format`, or no type if that is NULL.  Otherwise only a type
- * that it has is widened. */
-void arrow_types_change(kiln_slice earlier, const char *column, const char *format, bool replaces,
-                        struct ftk_buffer *lines);
+
+enum arrow_change {
+    ARROW_CHANGE_SET,     /* the column gets the format, or no type if that is NULL */
+    ARROW_CHANGE_WIDEN,   /* only a type that it has is widened */
+    ARROW_CHANGE_DEFAULT, /* it gets the format only if it has no type */
+};
+/* Append `earlier` to `lines`, with another type for a column whose name has no tab or line end. */
+void arrow_types_change(kiln_slice earlier, const char *column, const char *format,
+                        enum arrow_change change, struct ftk_buffer *lines);
 
 /* Some of these functions, for a binding: libkiln exports only kiln_arrow_out_calls.  The message
  * of a failure is in kiln_error_last. */

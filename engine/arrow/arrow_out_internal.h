@@ -12,6 +12,8 @@
  *     are prepared for reading.
  *   - A value of another kind than its node's goes to the node's `other`, at the same index.  The
  *     nearest member above such a node leaves as JSON text (arrow_out_text.c).
+ *   - A struct that can have no further member keeps the others in its *rest*, a list of keys and
+ *     values.  It then leaves as JSON text.  The rest of the root leaves as one such column.
  *
  * For the texts "ab", null and "c":    kinds  TEXT 0 TEXT    words  0 2 2 3    data  abc
  */
@@ -43,8 +45,9 @@ arrow__has_data(uint32_t kind)
 }
 
 enum {
-    ARROW_OUT_DEPTH_MAX = 60,    /* pyarrow imports 64 levels */
-    ARROW_OUT_NODES_MAX = 16384, /* keys that are data would otherwise use all memory */
+    ARROW_OUT_DEPTH_MAX = 60,     /* pyarrow imports 64 levels */
+    ARROW_OUT_NODES_MAX = 16384,  /* keys that are data would otherwise use all memory */
+    ARROW_OUT_MEMBERS_MAX = 1024, /* likewise, of a struct other than the root */
     ARROW_DECIMAL_BYTES_MAX = 32
 };
 
@@ -67,6 +70,7 @@ enum arrow_conversion {
     ARROW_TO_TIMESTAMP, /* and dates */
     ARROW_TO_DURATION,
     ARROW_TO_TIME,
+    ARROW_TO_WRITTEN, /* a date or a timestamp, from the text that SQL has for it */
     ARROW_TO_FIXED,
     ARROW_TO_OFFSETS, /* of 32 bits */
     ARROW_TO_MAP
@@ -78,6 +82,7 @@ struct arrow_target {
     uint32_t bytes; /* of a converted value */
     int precision, scale;
     int64_t unit_ns;
+    bool has_zone;
     int64_t multiple; /* every value must be a multiple of so many units */
 };
 
@@ -91,6 +96,7 @@ struct arrow_node {
     enum arrow_reading reading;
     bool is_element;
     bool is_other;                   /* of its parent */
+    bool is_rest;                    /* likewise */
     bool is_json;                    /* its final type is JSON text, whatever its kind */
     bool is_declared, is_expression; /* of a column of SQL */
     bool may_be_array;               /* likewise: a value is a scalar, or an array's JSON */
@@ -109,6 +115,7 @@ struct arrow_node {
     char *format; /* remembered or declared; may be NULL.  The final one after arrow_out_finish */
     struct arrow_target target;
     struct arrow_node *parent, *element, *other;
+    struct arrow_node *rest; /* one of its members, or NULL */
     struct arrow_node **members;
     uint32_t member_count, member_next; /* the latter is where a search begins */
 };
@@ -125,7 +132,7 @@ struct arrow_out {
     atomic_uint references;
     struct arrow_out_options options;
     struct arrow_node *root, *id_column;
-    struct arrow_node **nodes; /* [ARROW_OUT_NODES_MAX] */
+    struct arrow_node **nodes; /* it grows at each power of two */
     uint32_t node_count;
     bool is_fixed, is_sql, is_finished;
     bool has_twins; /* two fixed columns have one name */
@@ -147,7 +154,7 @@ void arrow__node_free(struct arrow_node *node);
 ftk_status arrow__member_add(struct arrow_out *result, struct arrow_node *parent,
                              struct ftk_text name, struct arrow_node **node_out);
 struct arrow_node *arrow__member_find(struct arrow_node *parent, struct ftk_text name);
-/* Find or add a member.  *node_out is NULL for a field that is not among the fixed columns. */
+/* Find or add a member, or else an entry of the rest.  *node_out is NULL for a field that is not among the fixed columns. */
 ftk_status arrow__member_get(struct arrow_out *result, struct arrow_node *parent,
                              struct ftk_text name, struct arrow_node **node_out);
 ftk_status arrow__element_get(struct arrow_out *result, struct arrow_node *list,
@@ -230,6 +237,9 @@ ftk_status arrow__batch_load(const struct arrow_out *result, const struct arrow_
 
 /* Set the node's format and target.  `format` is copied. */
 ftk_status arrow__format_set(struct arrow_node *node, struct ftk_text format);
+/* The same for a column that CREATE TABLE gives a type such as DATE, whose values are texts.  For
+ * another type this does nothing. */
+ftk_status arrow__written_format_set(struct arrow_node *node, const char *declared);
 /* Whether the target holds every value of the part exactly. */
 bool arrow__part_fits(const struct arrow_target *target, const struct arrow_part *part);
 /* Write the values of a part that fits: target->bytes for each, and zeros for a null. */

@@ -38,20 +38,6 @@ arrow__column_refuse(const struct arrow_node *node, const char *format, ...)
     return FTK_FAIL(FTK_CONSTRAINT, "cannot convert column \"%s\" to Arrow: %s", path, problem);
 }
 
-static ftk_status
-size_refuse(const struct arrow_node *node, const char *limit, int count)
-{
-    char path[PATH_BYTES];
-
-    while (node->depth > 1)
-        node = node->parent;
-    path_write(node, path);
-    return FTK_FAIL(FTK_TOOBIG,
-                    "cannot convert %s%s%s to Arrow: it has more than %d %s; select fewer fields",
-                    node->depth > 0 ? "column \"" : "the result", path, node->depth > 0 ? "\"" : "",
-                    count, limit);
-}
-
 ftk_status
 arrow__node_new(struct arrow_out *result, struct arrow_node *parent, struct ftk_text name,
                 struct arrow_node **node_out)
@@ -60,10 +46,9 @@ arrow__node_new(struct arrow_out *result, struct arrow_node *parent, struct ftk_
     ftk_status rc;
 
     *node_out = NULL;
-    if (parent != NULL && parent->depth >= ARROW_OUT_DEPTH_MAX)
-        return ftk_failed(size_refuse(parent, "levels", ARROW_OUT_DEPTH_MAX));
-    if (parent != NULL && result->node_count == ARROW_OUT_NODES_MAX)
-        return ftk_failed(size_refuse(parent, "distinct fields", ARROW_OUT_NODES_MAX));
+    if ((result->node_count & (result->node_count - 1)) == 0)
+        FTK_TRY(ftk_realloc((void **)&result->nodes,
+                            (2 * (size_t)result->node_count + 1) * sizeof(struct arrow_node *)));
     FTK_TRY(FTK_NEW(&node));
     node->number = result->node_count++;
     result->nodes[node->number] = node;
@@ -96,8 +81,6 @@ arrow__member_add(struct arrow_out *result, struct arrow_node *parent, struct ft
                         (parent->member_count + 1) * sizeof(struct arrow_node *)));
     FTK_TRY(arrow__node_new(result, parent, name, node_out));
     parent->members[parent->member_count++] = *node_out;
-    if (memchr(name.bytes, 0, name.size) != NULL)
-        rc = arrow__column_refuse(*node_out, "its name has a zero byte");
 out:
     return rc;
 }
@@ -109,12 +92,64 @@ arrow__member_find(struct arrow_node *parent, struct ftk_text name)
     for (uint32_t left = parent->member_count, at = parent->member_next; left > 0; left--, at++) {
         at = at < parent->member_count ? at : 0;
         struct arrow_node *member = parent->members[at];
-        if (strlen(member->name) == name.size && memcmp(member->name, name.bytes, name.size) == 0) {
+        if (!member->is_rest && strlen(member->name) == name.size &&
+            memcmp(member->name, name.bytes, name.size) == 0) {
             parent->member_next = at + 1;
             return member;
         }
     }
     return NULL;
+}
+
+/* Whether the last entry of the rest has this key, and belongs to the struct's last value. */
+static bool
+rest_ends_with(const struct arrow_node *rest, struct ftk_text key)
+{
+    const struct arrow_part *list = &rest->part, *keys = &rest->element->members[0]->part;
+
+    if (list->words[list->count] == list->words[list->count - 1])
+        return false;
+    const int64_t start = keys->words[keys->count - 1];
+
+    return (size_t)(keys->words[keys->count] - start) == key.size &&
+           (key.size == 0 || memcmp(keys->data.bytes + start, key.bytes, key.size) == 0);
+}
+
+/* Begin an entry in the rest of a struct's last value.  *node_out takes the entry's values. */
+static ftk_status
+rest_get(struct arrow_out *result, struct arrow_node *parent, struct ftk_text key,
+         struct arrow_node **node_out)
+{
+    struct arrow_node *entry, *added;
+    ftk_status rc;
+
+    if (parent->rest == NULL) {
+        FTK_TRY(arrow__member_add(result, parent, (struct ftk_text){"$rest", 5}, &parent->rest));
+        parent->rest->is_rest = true;
+    }
+    FTK_TRY(arrow__array_begin(result, parent->rest, &entry));
+    if (entry->member_count == 0) {
+        FTK_TRY(arrow__member_add(result, entry, (struct ftk_text){"key", 3}, &added));
+        FTK_TRY(arrow__member_add(result, entry, (struct ftk_text){"value", 5}, &added));
+    }
+    FTK_ASSERT(entry->member_count == 2 && entry->members[0]->part.count == entry->part.count);
+    if (!rest_ends_with(parent->rest, key)) { /* otherwise the field repeats */
+        FTK_TRY(arrow__push(result, entry, &(kiln_datum){.type = KILN_GROUP}));
+        FTK_TRY(arrow__push(result, entry->members[0],
+                            &(kiln_datum){KILN_TEXT, (uint32_t)key.size, .data = key.bytes}));
+    }
+    *node_out = entry->members[1];
+out:
+    return rc;
+}
+
+/* Arrow has no name with a zero byte. */
+static bool
+takes_member(const struct arrow_out *result, const struct arrow_node *parent, struct ftk_text name)
+{
+    if (result->node_count >= ARROW_OUT_NODES_MAX || memchr(name.bytes, 0, name.size) != NULL)
+        return false;
+    return parent == result->root || parent->member_count < ARROW_OUT_MEMBERS_MAX;
 }
 
 ftk_status
@@ -130,7 +165,9 @@ arrow__member_get(struct arrow_out *result, struct arrow_node *parent, struct ft
         (*node_out)->is_remembered = false;
     if (*node_out != NULL || (parent == result->root && result->is_fixed))
         return FTK_OK;
-    return arrow__member_add(result, parent, name, node_out);
+    if (takes_member(result, parent, name))
+        return arrow__member_add(result, parent, name, node_out);
+    return parent->part.count > 0 ? rest_get(result, parent, name, node_out) : FTK_OK;
 }
 
 ftk_status
@@ -357,23 +394,20 @@ out:
     return rc;
 }
 
-/* Returns the greatest depth. */
-static uint32_t
+static void
 tree_deepen(struct arrow_node *node) /* NOLINT(*recursion) */
 {
-    uint32_t deepest = node->depth = node->parent->depth + 1;
     struct arrow_node *const further[] = {node->element, node->other};
 
+    node->depth = node->parent->depth + 1;
     for (uint32_t i = 0; i < node->member_count + 2; i++) {
         struct arrow_node *child =
             i < node->member_count ? node->members[i] : further[i - node->member_count];
         if (child == NULL)
             continue;
         child->parent = node;
-        uint32_t depth = tree_deepen(child);
-        deepest = depth > deepest ? depth : deepest;
+        tree_deepen(child);
     }
-    return deepest;
 }
 
 /* The member becomes a list.  Its values, members and number move to a new element. */
@@ -406,8 +440,7 @@ member_wrap(struct arrow_out *result, struct arrow_node *member)
     element->is_element = true;
     result->nodes[member->number] = member;
     result->nodes[element->number] = element;
-    if (tree_deepen(element) > ARROW_OUT_DEPTH_MAX)
-        FTK_TRY(size_refuse(member, "levels", ARROW_OUT_DEPTH_MAX));
+    tree_deepen(element);
     rc = parts_wrap(member, NULL);
 out:
     return rc;

@@ -139,10 +139,11 @@ out:
 }
 
 void
-arrow_types_change(kiln_slice earlier, const char *column, const char *format, bool replaces,
-                   struct ftk_buffer *lines)
+arrow_types_change(kiln_slice earlier, const char *column, const char *format,
+                   enum arrow_change change, struct ftk_buffer *lines)
 {
-    bool is_missing = replaces;
+    const bool replaces = change == ARROW_CHANGE_SET, widens = change == ARROW_CHANGE_WIDEN;
+    bool is_missing = !widens;
 
     FTK_ASSERT(strpbrk(column, "\t\n") == NULL && (replaces || format != NULL));
     for (struct ftk_text rest = {earlier.data, earlier.size}; rest.size > 0;) {
@@ -154,7 +155,7 @@ arrow_types_change(kiln_slice earlier, const char *column, const char *format, b
             is_missing = false;
             if (format == NULL)
                 continue;
-            if (replaces || is_wider((struct ftk_text){format, strlen(format)}, own))
+            if (replaces || (widens && is_wider((struct ftk_text){format, strlen(format)}, own)))
                 own = (struct ftk_text){format, strlen(format)};
         }
         ftk_buffer_printf(lines, "%.*s\t%.*s\n", (int)own.size, own.bytes, (int)path.size,
@@ -174,7 +175,8 @@ sql_agrees(const struct arrow_node *column, const struct arrow_target *target)
 
     if (is_mixed && target->kind == KILN_DATETIME) /* a text there may only look like a date */
         return false;
-    if (column->is_expression || column->format == NULL)
+    if (column->is_expression || column->format == NULL ||
+        column->target.conversion == ARROW_TO_WRITTEN)
         return !column->is_expression;
     if (column->may_be_array && target->kind == ARROW_KIND_LIST)
         return true;

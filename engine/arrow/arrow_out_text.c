@@ -77,24 +77,58 @@ scalar_write(const struct arrow_part *part, size_t index, bool is_bare, struct f
 static void value_write(const struct writer *writer, const struct arrow_node *node, size_t index,
                         bool is_bare);
 
+static bool
+is_null(const struct writer *writer, const struct arrow_node *node, size_t index)
+{
+    return writer->batch->parts[node->number].kinds[index] == 0;
+}
+
+/* `start` is the size of the text after the object's opening brace. */
+static void
+comma_write(const struct writer *writer, size_t start)
+{
+    if (writer->out->size > start)
+        ftk_buffer_u8(writer->out, ',');
+}
+
+/* The entries of a rest, as members of the object that starts at `start`. */
+static void
+rest_write(const struct writer *writer, const struct arrow_node *rest, size_t index, size_t start)
+{
+    const int64_t *ends = writer->batch->parts[rest->number].words;
+    const struct arrow_node *key = rest->element->members[0], *value = rest->element->members[1];
+
+    for (size_t i = (size_t)ends[index]; i < (size_t)ends[index + 1]; i++) {
+        if (is_null(writer, value, i))
+            continue;
+        comma_write(writer, start);
+        value_write(writer, key, i, false);
+        ftk_buffer_u8(writer->out, ':');
+        value_write(writer, value, i, false);
+    }
+}
+
+/* The node is a struct, or the rest of the root. */
 static void
 object_write(const struct writer *writer, const struct arrow_node *node, size_t index)
 {
-    size_t count = 0;
+    const struct arrow_node *rest = node->is_rest ? node : node->rest;
+    const size_t start = writer->out->size + 1;
 
     ftk_buffer_u8(writer->out, '{');
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct arrow_node *member = node->members[i];
-        const kiln_item key = {.type = KILN_TEXT, .data = {member->name, strlen(member->name)}};
 
-        if (writer->batch->parts[member->number].kinds[index] == 0)
+        if (member == rest || is_null(writer, member, index))
             continue;
-        if (count++ > 0)
-            ftk_buffer_u8(writer->out, ',');
-        item_write(&key, true, writer->out);
+        comma_write(writer, start);
+        item_write(&(kiln_item){.type = KILN_TEXT, .data = {member->name, strlen(member->name)}},
+                   true, writer->out);
         ftk_buffer_u8(writer->out, ':');
         value_write(writer, member, index, false);
     }
+    if (rest != NULL)
+        rest_write(writer, rest, index, start);
     ftk_buffer_u8(writer->out, '}');
 }
 
@@ -122,7 +156,7 @@ value_write(const struct writer *writer, const struct arrow_node *node, size_t i
 
     if (kind == ARROW_KIND_OTHER)
         value_write(writer, node->other, index, is_bare);
-    else if (kind == KILN_GROUP)
+    else if (kind == KILN_GROUP || node->is_rest)
         object_write(writer, node, index);
     else if (kind == ARROW_KIND_SINGLE && end == start + 1)
         value_write(writer, node->element, start, is_bare);
@@ -130,6 +164,19 @@ value_write(const struct writer *writer, const struct arrow_node *node, size_t i
         array_write(writer, node->element, start, end);
     else
         scalar_write(part, index, is_bare, writer->out);
+}
+
+/* Release the parts of a node and of those below it. */
+static void
+parts_release(const struct arrow_node *node, struct arrow_batch *batch)
+{
+    if (node == NULL)
+        return;
+    arrow__part_release(&batch->parts[node->number]);
+    for (uint32_t i = 0; i < node->member_count; i++)
+        parts_release(node->members[i], batch);
+    parts_release(node->element, batch);
+    parts_release(node->other, batch);
 }
 /* NOLINTEND(*recursion) */
 
@@ -152,7 +199,7 @@ part_rewrite(const struct arrow_out *result, const struct arrow_node *node,
     FTK_TRY(ftk_buffer_status(&text.data));
     text.count = part->count;
     text.null_count = part->null_count;
-    arrow__part_release(part);
+    parts_release(node, batch);
     *part = text;
     text = (struct arrow_part){0};
 out:

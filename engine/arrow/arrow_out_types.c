@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "engine/arrow/arrow_out_internal.h"
+#include "ftk/datetime.h"
 #include "ftk/mem.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -121,6 +122,29 @@ arrow__format_set(struct arrow_node *node, struct ftk_text format)
     memcpy(node->format, format.bytes, format.size);
     node->format[format.size] = 0;
     node->target = target_of(node->format);
+out:
+    return rc;
+}
+
+ftk_status
+arrow__written_format_set(struct arrow_node *node, const char *declared)
+{
+    const bool is_day = strcasecmp(declared, "DATE") == 0;
+    const bool is_time =
+        strncasecmp(declared, "DATETIME", 8) == 0 || strncasecmp(declared, "TIMESTAMP", 9) == 0;
+    const bool has_zone =
+        strcasestr(declared, "TZ") != NULL || strcasestr(declared, "WITH TIME") != NULL;
+    const char *format = "tdD";
+    ftk_status rc;
+
+    if (!is_day && !is_time)
+        return FTK_OK;
+    if (is_time)
+        format = has_zone ? "tsu:UTC" : "tsu:";
+    FTK_TRY(arrow__format_set(node, (struct ftk_text){format, strlen(format)}));
+    node->target.conversion = ARROW_TO_WRITTEN;
+    node->target.kind = KILN_TEXT;
+    node->target.has_zone = has_zone;
 out:
     return rc;
 }
@@ -293,6 +317,26 @@ time_convert(const struct arrow_target *target, struct ftk_span text, uint8_t *v
            integer_convert(target, time_ns / target->unit_ns, value_out);
 }
 
+/* "2024-02-29" or "2024-02-29 13:05:00".  Only a target with a zone takes a text with one. */
+static bool
+written_convert(const struct arrow_target *target, struct ftk_text text, uint8_t *value_out)
+{
+    enum { DAY_BYTES = 10 };
+    int64_t time;
+
+    if (text.size < DAY_BYTES || text.bytes[4] != '-')
+        return false;
+    for (size_t i = DAY_BYTES; i < text.size && !target->has_zone; i++)
+        if (strchr(" T:.0123456789", text.bytes[i]) == NULL)
+            return false;
+    if (!ftk_datetime_parse(text.bytes, text.size, FTK_DATE_UNAMBIGUOUS, &time))
+        return false;
+    if (target->unit_ns == DAY_NS)
+        return microseconds_convert(target, time, value_out);
+    signed_write(time, sizeof(time), value_out);
+    return true;
+}
+
 static bool
 float_convert(const struct arrow_target *target, uint8_t kind, int64_t word, uint8_t *value_out)
 {
@@ -330,6 +374,12 @@ value_convert(const struct arrow_target *target, const struct arrow_part *part, 
     case ARROW_TO_TIMESTAMP:
     case ARROW_TO_DURATION:
         return kind == target->kind && microseconds_convert(target, word, value_out);
+    case ARROW_TO_WRITTEN:
+        return kind == KILN_TEXT && word > start &&
+               written_convert(target,
+                               (struct ftk_text){(const char *)part->data.bytes + start,
+                                                 (size_t)(word - start)},
+                               value_out);
     case ARROW_TO_TIME:
         return kind == KILN_TEXT && word > start &&
                time_convert(target,

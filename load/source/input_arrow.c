@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -25,6 +26,7 @@
 #include "load/base/kiln_value.h"
 #include "load/base/load_names.h"
 #include "load/base/load_readings.h"
+#include "load/source/input_members.h"
 #include "load/source/input_source.h"
 #include "load/source/kiln_plugin.h"
 
@@ -35,6 +37,7 @@ static const size_t PREFETCH_ROWS = 8;
 struct reader {
     struct load_input_options options;
     int fd;
+    bool owns_fd; /* it is a copy in memory */
     enum parquet_format format;
     uint64_t file_bytes; /* 0 for a pipe */
     uint64_t file_rows;  /* or PARQUET_ABSENT */
@@ -96,9 +99,9 @@ format_of(const char *name, struct ftk_span head)
     if (starts_with(head, "\xff\xff\xff\xff") || (is_short && has_extension(name, ".arrows")))
         return PARQUET_FORMAT_STREAM;
     if (has_magic(head, "PAR1") || (is_short && has_extension(name, ".parquet")) ||
-        (has_magic(head, "PARE") && has_extension(name, ".parquet"))) /* encrypted */
+        (has_magic(head, "PARE") && head.size > 4)) /* encrypted */
         return PARQUET_FORMAT_PARQUET;
-    if (has_magic(head, "ARROW1") || (has_magic(head, "FEA1") && has_extension(name, ".feather")) ||
+    if (has_magic(head, "ARROW1") || (has_magic(head, "FEA1") && head.size > 4) ||
         (is_short && (has_extension(name, ".arrow") || has_extension(name, ".feather"))))
         return PARQUET_FORMAT_FILE;
     return 0;
@@ -450,6 +453,8 @@ arrow_bind(void *context, kiln_txn *txn, struct load_target *target)
         field->type = bindings[i].type;
         field->is_declared = bindings[i].is_fixed || (field->type == KILN_TEXT && is_day(field));
         field->may_round = bindings[i].is_declared;
+        if (field->is_column)
+            FTK_TRY(load_input_instants_keep(target, txn, &bindings[i]));
         if (target->is_table && field->is_column && bindings[i].is_local && !field->may_round)
             field->type = cell_type(target, field);
     }
@@ -521,13 +526,74 @@ out:
     return rc;
 }
 
+/* The plug-in needs a descriptor, and the end of a file first.  So a pipe or a member is copied.
+ * The copy is in memory, because the plug-in could not read an encrypted temporary file. */
+static ftk_status
+member_copy(struct reader *reader, struct input_members *members, uint64_t index)
+{
+    enum { COPY_BYTES_MAX = 1 << 30, PIECE_BYTES = 1 << 20 };
+    struct ftk_unpacker *unpacker;
+    struct ftk_buffer piece = {0};
+    ftk_status rc;
+
+    FTK_TRY(input_members_seek(members, index, &unpacker));
+    reader->format = format_of(unpacker->member.name, ftk_unpack_peek(unpacker));
+    reader->fd = memfd_create("kiln-input", MFD_CLOEXEC);
+    reader->owns_fd = reader->fd >= 0;
+    if (!reader->owns_fd)
+        FTK_TRY(FTK_FAIL_OS(FTK_IO, errno, "the input cannot be copied: %s", strerror(errno)));
+    do {
+        ftk_buffer_clear(&piece);
+        FTK_TRY(ftk_unpack_read(unpacker, &piece, PIECE_BYTES));
+        if (reader->file_bytes + piece.size > COPY_BYTES_MAX)
+            FTK_TRY(FTK_FAIL(FTK_TOOBIG,
+                             "a piped or packed %s file exceeds the limit of 1 GiB; save it as a "
+                             "plain file, and load that",
+                             format_name(reader)));
+        if (pwrite(reader->fd, piece.bytes, piece.size, (off_t)reader->file_bytes) !=
+            (ssize_t)piece.size)
+            FTK_TRY(
+                FTK_FAIL(FTK_NOMEM, "out of memory for a copy of the input; load a plain file"));
+        reader->file_bytes += piece.size;
+    } while (piece.size > 0);
+out:
+    ftk_buffer_release(&piece);
+    return rc;
+}
+
+/* A plain pipe of Arrow is read as it arrives, as a stream. */
+static ftk_status
+descriptor_choose(struct reader *reader, int fd)
+{
+    const struct load_input_options *options = &reader->options;
+    uint8_t head[INPUT_MAGIC_BYTES];
+    struct input_members members;
+    struct stat info;
+    ftk_status rc;
+
+    if (options->members != NULL)
+        return member_copy(reader, options->members, options->member_index);
+    reader->fd = fd;
+    reader->format = format_of(options->name, input_source_peek(fd, head, sizeof(head)));
+    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && lseek(fd, 0, SEEK_CUR) == 0) {
+        reader->file_bytes = (uint64_t)info.st_size;
+        return FTK_OK;
+    }
+    if (reader->format != PARQUET_FORMAT_PARQUET) {
+        reader->format = PARQUET_FORMAT_STREAM;
+        return FTK_OK;
+    }
+    input_members_init(&members, fd, false, true, NULL);
+    rc = member_copy(reader, &members, 0);
+    input_members_release(&members);
+    return rc;
+}
+
 static ftk_status
 arrow_open(int fd, const struct load_input_options *options, struct ftk_span memo,
            void **reader_out)
 {
-    uint8_t head[INPUT_MAGIC_BYTES];
     struct reader *reader;
-    struct stat info;
     ftk_status rc;
 
     (void)memo;
@@ -535,13 +601,7 @@ arrow_open(int fd, const struct load_input_options *options, struct ftk_span mem
     FTK_TRY(FTK_NEW(&reader));
     *reader_out = reader;
     reader->options = *options;
-    reader->fd = fd;
-    if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && lseek(fd, 0, SEEK_CUR) == 0) {
-        const ssize_t size = pread(fd, head, sizeof(head), 0);
-
-        reader->format = format_of(options->name, (struct ftk_span){head, size > 0 ? size : 0});
-        reader->file_bytes = (uint64_t)info.st_size;
-    }
+    FTK_TRY(descriptor_choose(reader, fd));
     if (reader->format == 0)
         reader->format = PARQUET_FORMAT_STREAM;
     FTK_TRY(schema_read(reader));
@@ -564,6 +624,8 @@ arrow_close(void *context)
     if (reader->options.frame == NULL)
         kiln_arrow_close(reader->converter);
     load_plugin_stop(&reader->plugin, is_idle);
+    if (reader->owns_fd)
+        close(reader->fd);
     ftk_buffer_release(&reader->chosen);
     parquet_message_release(reader->schema);
     ftk_free(reader->fillings);

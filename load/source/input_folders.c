@@ -239,8 +239,8 @@ folders_open(int fd, const struct load_input_options *options, struct ftk_span m
     *reader_out = NULL;
     FTK_TRY(FTK_NEW(&folders));
     *reader_out = folders;
-    folders->inner =
-        options->members != NULL ? &input_text_source : input_source_find(fd, options->name);
+    folders->inner = options->members != NULL ? input_source_of_member(options)
+                                              : input_source_find(fd, options->name);
     own.has_folders = true;
     FTK_TRY(kiln_record_new(&folders->record));
     FTK_TRY(folders_find(folders, options->folders));

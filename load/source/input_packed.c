@@ -2,7 +2,7 @@
 /*
  * load/source/input_packed.c -- compressed files and archives as a source of rows.
  *
- * The loader sees one file.  This source reads each member with a reader of the text source, so
+ * The loader sees one file.  This source reads each member with a reader of its own, so
  * each has its own format, dialect and header.  The members are surveyed first, and share their
  * types as files do.  Those of a stream (input_members.h) are surveyed in their turn.
  *
@@ -27,7 +27,7 @@ enum {
 struct packed {
     struct input_members members;
     struct load_input_options options;
-    const struct input_source_ops *text; /* the text source, perhaps with folders */
+    const struct input_source_ops *text; /* the source of the member */
     struct ftk_buffer path;              /* of the member, behind that of the archive */
     void *reader;                        /* of the member options.member_index */
     struct ftk_unpack_member member;
@@ -94,13 +94,6 @@ member_seek(struct packed *packed, uint64_t index)
         return ftk_buffer_status(&packed->path);
     packed->options.member_index = index;
     packed->several |= index > 0;
-    /* The plug-in reads a descriptor, and needs the end of a Parquet file first. */
-    if (input_arrow_source.recognizes(packed->member.name, ftk_unpack_peek(unpacker)))
-        return member_status(packed, FTK_FAIL(FTK_INVALID,
-                                              "a Parquet or Arrow file cannot be read %s; unpack "
-                                              "it first, and load the result",
-                                              packed->member.archive != NULL ? "inside an archive"
-                                                                             : "while compressed"));
     return FTK_OK;
 }
 
@@ -111,8 +104,8 @@ member_open(struct packed *packed, struct ftk_span memo)
 
     packed->text->close(packed->reader);
     options.folders = (const char *)packed->path.bytes;
-    packed->text =
-        input_path_has_columns(options.folders) ? &input_folders_source : &input_text_source;
+    packed->text = input_path_has_columns(options.folders) ? &input_folders_source
+                                                           : input_source_of_member(&options);
     options.several |= packed->several;
     return member_status(
         packed, packed->text->open(packed->members.options.fd, &options, memo, &packed->reader));

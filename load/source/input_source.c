@@ -7,6 +7,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "load/source/input_members.h"
+
 /* The first that recognizes a file reads it. */
 static const struct input_source_ops *const sources[] = {&input_packed_source, &input_arrow_source,
                                                          &input_text_source};
@@ -48,5 +50,17 @@ input_source_find(int fd, const char *name)
     for (size_t i = 0; i < sizeof(sources) / sizeof(sources[0]); i++)
         if (sources[i]->recognizes(name, head))
             return sources[i];
+    return &input_text_source;
+}
+
+const struct input_source_ops *
+input_source_of_member(const struct load_input_options *options)
+{
+    struct ftk_unpacker *unpacker;
+
+    if (input_members_seek(options->members, options->member_index, &unpacker) != FTK_OK)
+        return &input_text_source; /* which reports the error */
+    if (input_arrow_source.recognizes(unpacker->member.name, ftk_unpack_peek(unpacker)))
+        return &input_arrow_source;
     return &input_text_source;
 }

@@ -90,6 +90,8 @@ bool input_path_has_columns(const char *path);
 /* The source of the file at the descriptor's position.  It consumes nothing, also of a pipe.
  * input_source.c has the list of sources. */
 const struct input_source_ops *input_source_find(int fd, const char *name);
+/* The source of the member options->member_index, of which nothing has been read. */
+const struct input_source_ops *input_source_of_member(const struct load_input_options *options);
 /* Copy the first bytes at the descriptor's position into `head`, without consuming them. */
 struct ftk_span input_source_peek(int fd, uint8_t *head, size_t capacity);
 

@@ -17,9 +17,12 @@
 #include <archive_entry.h>
 #include <dlfcn.h>
 #include <errno.h>
+#include <limits.h>
 #include <locale.h>
 #include <pthread.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "ftk/mem.h"
 
@@ -34,6 +37,8 @@ enum {
     ZIP_END_BYTES = 22,
     ZIP64_END_BYTES = 56 + 20,
     ZIP_TAIL_BYTES = ZIP64_END_BYTES + ZIP_END_BYTES + UINT16_MAX,
+    ZIP_DIRECTORY_BYTES_MAX = 16 << 20, /* links are found in a directory up to this size */
+    ZIP_ENTRY_BYTES = 46,               /* of the directory, before its name */
 };
 
 /* ---- the library ----------------------------------------------------------------------------- */
@@ -94,6 +99,10 @@ struct reader {
     uint64_t input_bytes, file_count;
     bool input_ended;
     struct ftk_error input_error;
+
+    struct ftk_buffer links; /* of a zip: the uint64_t numbers of its symbolic links, from 1 */
+    size_t links_taken;
+    char link[PATH_MAX];
 };
 
 static la_ssize_t
@@ -236,6 +245,7 @@ reader_close(struct ftk_unpack_layer *layer)
     if (reader->archive != NULL)
         lib.archive_read_free(reader->archive);
     ftk_buffer_release(&reader->input);
+    ftk_buffer_release(&reader->links);
     ftk_free(reader);
 }
 
@@ -366,6 +376,104 @@ zip_detect(struct ftk_span head)
     return has_bytes(head, 0, "PK\x03\x04", 4) || has_bytes(head, 0, "PK\x05\x06", 4);
 }
 
+/* The central directory, if all of it is in these last bytes of the archive. */
+static struct ftk_span
+zip_directory_find(struct ftk_span tail)
+{
+    for (size_t end = tail.size; end >= ZIP_END_BYTES; end--) {
+        size_t at = end - ZIP_END_BYTES;
+
+        if (!has_bytes(tail, at, "PK\x05\x06", 4))
+            continue;
+        uint64_t size = ftk_get_le32(tail.bytes + at + 12);
+
+        if (at >= ZIP64_END_BYTES && has_bytes(tail, at - ZIP64_END_BYTES, "PK\x06\x06", 4)) {
+            at -= ZIP64_END_BYTES;
+            size = ftk_get_le64(tail.bytes + at + 40);
+        }
+        if (size <= at)
+            return (struct ftk_span){tail.bytes + at - size, (size_t)size};
+        break;
+    }
+    return (struct ftk_span){NULL, 0};
+}
+
+/* Only the central directory shows that a file is a symbolic link, whose content is its target.
+ * It lists the files in their order. */
+static ftk_status
+zip_links_find(struct reader *reader, struct ftk_span tail)
+{
+    enum { SYSTEM_UNIX = 3 };
+    const struct ftk_span directory = zip_directory_find(tail);
+    size_t at = 0;
+
+    ftk_buffer_clear(&reader->links);
+    for (uint64_t number = 1;
+         at + ZIP_ENTRY_BYTES <= directory.size && has_bytes(directory, at, "PK\x01\x02", 4);
+         number++) {
+        const uint8_t *entry = directory.bytes + at;
+
+        if (entry[5] == SYSTEM_UNIX && S_ISLNK(ftk_get_le16(entry + 40)))
+            ftk_buffer_add(&reader->links, &number, sizeof(number));
+        at += (size_t)ZIP_ENTRY_BYTES + ftk_get_le16(entry + 28) + ftk_get_le16(entry + 30) +
+              ftk_get_le16(entry + 32);
+    }
+    return ftk_buffer_status(&reader->links);
+}
+
+/* Find the links in advance, if the archive is a regular file.  zip_end_check refuses others. */
+static ftk_status
+zip_links_read(struct reader *reader)
+{
+    const struct ftk_unpacker *unpacker = reader->layer->unpacker;
+    struct ftk_buffer tail = {0};
+    struct stat info;
+    ftk_status rc = FTK_OK;
+
+    if (unpacker->depth > 1 || fstat(unpacker->options.fd, &info) != 0 || !S_ISREG(info.st_mode))
+        return FTK_OK;
+    for (off_t wanted = ZIP_TAIL_BYTES; wanted <= 2 * (off_t)ZIP_DIRECTORY_BYTES_MAX; wanted *= 4) {
+        const off_t size = wanted < info.st_size ? wanted : info.st_size;
+        uint8_t *bytes = ftk_buffer_reserve(&tail, (size_t)size);
+        const struct ftk_span span = {bytes, (size_t)size};
+
+        FTK_TRY(ftk_buffer_status(&tail));
+        if (pread(unpacker->options.fd, bytes, span.size, info.st_size - size) != size)
+            break;
+        if (zip_directory_find(span).bytes != NULL || size == info.st_size) {
+            rc = zip_links_find(reader, span);
+            break;
+        }
+    }
+out:
+    ftk_buffer_release(&tail);
+    return rc;
+}
+
+/* If the current file is the next link, read its target. */
+static ftk_status
+zip_link_take(struct reader *reader)
+{
+    const uint64_t *links = (const void *)reader->links.bytes;
+    size_t size = 0, count;
+    ftk_status rc;
+
+    if (reader->links_taken == reader->links.size / sizeof(*links) ||
+        links[reader->links_taken] != reader->file_count)
+        return FTK_OK;
+    reader->links_taken++;
+    do {
+        FTK_TRY(reader_read(reader->layer, (uint8_t *)reader->link + size,
+                            sizeof(reader->link) - 1 - size, &count));
+        size += count;
+    } while (count > 0 && size < sizeof(reader->link) - 1);
+    reader->link[size] = 0;
+    reader->layer->link = reader->link;
+    reader->layer->is_symbolic = true;
+out:
+    return rc;
+}
+
 static ftk_status
 zip_open(struct ftk_unpack_layer *layer)
 {
@@ -374,6 +482,7 @@ zip_open(struct ftk_unpack_layer *layer)
 
     FTK_TRY(reader_new(layer, &reader));
     reader->tail_bytes = ZIP_TAIL_BYTES;
+    FTK_TRY(zip_links_read(reader));
     rc = reader_start(reader, lib.archive_read_support_format_zip_streamable(reader->archive));
 out:
     return rc;
@@ -404,13 +513,23 @@ zip_end_matches(const struct reader *reader, size_t at)
 static ftk_status
 zip_end_check(struct reader *reader)
 {
-    ftk_status rc = input_drain(reader);
+    bool matches = false;
+    ftk_status rc;
 
-    for (size_t end = reader->input.size; rc == FTK_OK && end >= ZIP_END_BYTES; end--)
-        if (has_bytes(ftk_buffer_span(&reader->input), end - ZIP_END_BYTES, "PK\x05\x06", 4) &&
-            zip_end_matches(reader, end - ZIP_END_BYTES))
-            return FTK_OK;
-    return reader_fail(reader, "its directory is missing, or does not match its files");
+    reader->tail_bytes = ZIP_DIRECTORY_BYTES_MAX;
+    FTK_TRY(input_drain(reader));
+    for (size_t end = reader->input.size; !matches && end >= ZIP_END_BYTES; end--)
+        matches =
+            has_bytes(ftk_buffer_span(&reader->input), end - ZIP_END_BYTES, "PK\x05\x06", 4) &&
+            zip_end_matches(reader, end - ZIP_END_BYTES);
+    if (!matches)
+        FTK_TRY(reader_fail(reader, "its directory is missing, or does not match its files"));
+    FTK_TRY(zip_links_find(reader, ftk_buffer_span(&reader->input)));
+    if (reader->links.size / sizeof(uint64_t) > reader->links_taken)
+        rc = FTK_FAIL(FTK_INVALID, "the zip archive has a symbolic link, and is piped or packed "
+                                   "again; load it from a plain file, or unpack it");
+out:
+    return rc;
 }
 
 static ftk_status
@@ -429,7 +548,7 @@ zip_next(struct ftk_unpack_layer *layer, const char **name_out)
         if (strcmp(*name_out, office[i]) == 0)
             return FTK_FAIL(FTK_INVALID, "the input is a spreadsheet or another office document; "
                                          "save it as CSV");
-    return *name_out != NULL ? FTK_OK : zip_end_check(reader);
+    return *name_out != NULL ? zip_link_take(reader) : zip_end_check(reader);
 }
 
 /* ---- the formats ----------------------------------------------------------------------------- */

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/commands/kiln_record_dump.c -- kiln record dump. */
+#include <string.h>
+
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_sql_options.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_columnar.h"
 #include "utils/formats/kiln_spans.h"
@@ -93,6 +96,41 @@ total_count(struct dump *dump)
     return rc;
 }
 
+/* The records of a table from CREATE TABLE have dates as texts, and only SQL knows their columns.
+ * A container that SQL cannot read has no such types. */
+static ftk_status
+columns_declare(struct dump *dump)
+{
+    const char *name = dump->call->arguments[1];
+    const kiln_sql_options options = utils_sql_options();
+    kiln_sql_statement *statement = NULL;
+    struct ftk_buffer text = {0};
+    kiln_sql *sql = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    if (kiln_coll_open(dump->session.txn, "kiln.sql", 0, &coll) != KILN_OK ||
+        kiln_get(dump->session.txn, coll, name, strlen(name), &(kiln_slice){0}) != KILN_OK)
+        return FTK_OK;
+    ftk_buffer_printf(&text, "SELECT * FROM \"");
+    for (; *name != 0; name++)
+        ftk_buffer_printf(&text, *name == '"' ? "%c\"" : "%c", *name);
+    ftk_buffer_u8(&text, '"');
+    FTK_TRY(ftk_buffer_status(&text));
+    FTK_TRY(kiln_sql_open(dump->session.db, &options, &sql));
+    FTK_TRY(kiln_sql_use(sql, dump->session.txn));
+    if (kiln_sql_prepare(sql, (const char *)text.bytes, text.size, NULL, &statement) != KILN_OK)
+        goto out;
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+        FTK_TRY(arrow_out_declare(dump->result, kiln_sql_column_name(statement, i),
+                                  kiln_sql_column_type(statement, i)));
+out:
+    kiln_sql_finalize(statement);
+    kiln_sql_close(sql);
+    ftk_buffer_release(&text);
+    return rc;
+}
+
 static ftk_status
 columnar_dump(struct dump *dump)
 {
@@ -100,6 +138,7 @@ columnar_dump(struct dump *dump)
 
     FTK_TRY(utils_columnar_begin(&dump->of[0].output, NULL, &dump->result));
     FTK_TRY(arrow_out_recall(dump->result, dump->session.txn, dump->call->arguments[1]));
+    FTK_TRY(columns_declare(dump));
     FTK_TRY(total_count(dump));
     FTK_TRY(records_visit(dump, false));
     FTK_TRY(arrow_out_finish(dump->result));

@@ -152,10 +152,41 @@ class Reading(Case):
         self.assertIn("name each of them", refused("-", input=stream * 2))
         self.assertIn("name each of them", refused("-", input=ipc(table) * 2))
         pq.write_table(table, "a.parquet")
-        self.assertIn("from a pipe", refused("-", input=Path("a.parquet").read_bytes()))
+        self.assertEqual(load("-", input=Path("a.parquet").read_bytes()), 50)
         with open("a.parquet", "rb") as file:
             self.assertEqual(load("-", stdin=file), 50)
-        self.same(stored(), table.to_pylist() * 3)
+        self.same(stored(), table.to_pylist() * 4)
+
+    def test_instants_keep_their_zone_after_a_file_without_one(self):
+        Path("a.csv").write_text("at\n2024-02-29T13:05:00+01:00\n")
+        pq.write_table(pa.table({"at": pa.array([0], pa.timestamp("us"))}), "b.parquet")
+        self.assertEqual(load("a.csv") + load("b.parquet"), 2)
+        self.assertEqual(dumped().schema.field("at").type, pa.timestamp("us", "UTC"))
+
+    def test_declared_dates_leave_as_dates(self):
+        Path("a.csv").write_text("day,at,utc,odd\n"
+                                 "03/25/2024,2024-03-25 13:05,2024-03-25 13:05+01,2024-03-25\n"
+                                 ",,,soon\n")
+        run("sql", "db", "CREATE TABLE t(day DATE, at TIMESTAMP, utc TIMESTAMPTZ, odd DATE)",
+            "--create")
+        load("a.csv")
+        selected = pq.read_table(pa.BufferReader(
+            run("sql", "db", "SELECT * FROM t", "--parquet").stdout))
+        for table in selected, dumped():
+            self.assertEqual([str(table[name][0]) for name in ("day", "at", "utc")],
+                             ["2024-03-25", "2024-03-25 13:05:00", "2024-03-25 12:05:00+00:00"])
+            self.assertEqual(table.schema.field("day").type, pa.date32())
+            self.assertEqual(table["odd"].to_pylist(), ["2024-03-25", "soon"])
+
+    def test_any_json_that_loads_is_written(self):
+        rows = [{"map": {f"k{i}": [i, {"v": i}][i % 2]}, "zero": {"a\0b": i}} for i in range(1500)]
+        for levels in 20, 45, 55, 250:
+            rows[0][f"deep{levels}"] = json.loads("[" * levels + "1" + "]" * levels)
+        Path("a.json").write_text(json.dumps(rows))
+        load("a.json")
+        for row, got in zip(rows, dumped().to_pylist()):
+            self.assertEqual(row, {key: json.loads(got[key]) if isinstance(got[key], str)
+                                   else got[key] for key in row})
 
     def test_files_of_several_formats_share_types_by_name(self):
         pq.write_table(pa.table({"amount": [1, 2], "city": ["Oslo", None]}), "a.parquet")
@@ -297,15 +328,15 @@ class Reading(Case):
         self.same(dumped().select(table.column_names).cast(table.schema).sort_by("n").to_pylist(),
                   [row for row in table.to_pylist() for _ in range(3)])
 
-    def test_packed_files_are_refused_and_renamed_ones_known(self):
+    def test_packed_and_renamed_files_are_known(self):
         os.mkdir("in")
         pq.write_table(numbered(5), "in/a.parquet")
         Path("in/b.arrows").write_bytes(ipc(numbered(5), pa.ipc.new_stream))
         for name in "a.parquet", "b.arrows":
             Path("f.gz").write_bytes(gzip.compress(Path("in", name).read_bytes()))
-            self.assertIn("while compressed; unpack it", refused("f.gz", "--encoding", "latin1"))
+            self.assertEqual(load("f.gz", "--restart"), 5)
             archive = shutil.make_archive("f", "zip", "in", name)
-            self.assertIn(f"{name}: a Parquet or Arrow file", refused(archive))
+            self.assertEqual(load(archive, "--restart"), 5)
             self.assertEqual(load(f"in/{name}"), 5)
             os.rename(f"in/{name}", f"in/other-{name}")
         self.assertEqual(load("in"), 0)

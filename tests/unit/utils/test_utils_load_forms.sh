@@ -101,7 +101,7 @@ asks 'id;item\n1;tea;EUR\n2;rice;EUR\n' '{"id":1,"item":"tea","surplus":"EUR"}{"
 remedy 'a,b\n1,2,3\n4,5\n' '{"a":1,"b":2,"surplus":3}{"a":4,"b":5}'
 asks '"x"\n"a b" 5\n"c" 6\n' '{"column1":"a b","x":5}{"column1":"c","x":6}' --row-names
 gives '"x" "y"\n"1" "5\\" z" 2\n' '{"column1":1,"x":"5\" z","y":2}' 'spaces' '--escape backslash --row-names'
-gives 'a\tb\nx\t1\t\ny\t2\t\n' '{"a":"x","b":1}{"a":"y","b":2}' ''
+asks 'a\tb\nx\t1\t\ny\t2\t\n' '{"a":"x","b":1}{"a":"y","b":2}' --long-rows
 gives '"My list"\n"a","b"\n"x","y"\n' '{"a":"x","b":"y"}' 'skipped as a title'
 remedy 'Place\tOslo\nh\tt\tw\n1\t2\t3\n4\t5\t6\n' '{"h":1,"t":2,"w":3}{"h":4,"t":5,"w":6}'
 refused 'id,name\n1,Li,A\n2,Wu,B\n' 'the row has 3 cells'
@@ -183,14 +183,14 @@ refused 'a,b\n1,2,3,4\n5\n6,7\n' 'correct the input'
 gives_with '{"a":1,"b":2,"surplus":[3,4]}{"a":5}{"a":6,"b":7}' '--short-rows --long-rows'
 for text in '1,tea,950,\n2,desk,1,250,\n3,cup,12,2\n' '2,desk,1,250,\n1,tea,950,\n' '2,desk,1,250,\n' \
     '1,tea,950,,\n2,desk,1,250,,\n' "$(printf '1,tea,950,\\n%.0s' {1..99})"'2,desk,1,250,\n'; do
-    refused "id,item,amount,discount\n$text" 'quote any cell that contains the separator'
+    refused "id,item,amount,discount\n$text" 'cell that contains the separator'
     refused '' 'contains the separator' --short-rows
 done
 refused 'a,b,c\n1,2,3\n45,6\n' 'if only the last cells of rows are missing'
 refused 'name\nLi, A\n' 'if it is one column'
 remedy 'item,n\ntea,1\nrice,2,\n' "$two"
 remedy 'item,n\ntea,1,\nrice,2\n' "$two"
-remedy 'item,n\ntea,1,\n' '{"item":"tea","n":1}'
+asks 'item,n\ntea,1,\n' '{"item":"tea","n":1}' --long-rows
 remedy 'Stock\nitem;n\ntea;1\nrice;2\n' "$two"
 remedy 'name\nLi, A\nWu, B\n' '{"name":"Li, A"}{"name":"Wu, B"}'
 gives 's\na\n""\nb\n\n' '{"s":"a"}{"s":""}{"s":"b"}' ''

@@ -72,8 +72,6 @@ for tool in zstd xz bzip2 gzip; do
     refused f "the $tool data is"
     cat empty rest.txt >f
     refused f "the $tool data is"
-    printf 'PAR1\25\0' | $tool >f
-    refused f 'a Parquet or Arrow file cannot be read while compressed; unpack it first'
     printf 'k\tv\n' | $tool >in.txt
     run 0 load keys.db "$tool" --create
     prints out.txt 1
@@ -109,11 +107,21 @@ zip -q about.zip pack/README.txt
 refused about.zip 'has no data file'
 zip -q empty.zip pack/empty.csv
 loads empty.zip ''
-for start in 'PAR1\25' 'ARROW1\0\0' '\377\377\377\377'; do
-    printf '%b\n1\n' "${start//\\/\\0}" >binary
-    tar -cf f a.csv binary
-    refused f 'binary: a Parquet or Arrow file cannot be read inside an archive'
-done
+mkdir linked
+cp a.csv linked/_data
+ln -s _data linked/b.csv
+cp a.csv linked/a.csv
+ln -s a.csv linked/same.csv
+zip -q -r -y linked.zip linked
+run 0 record load none c linked.zip --dry-run
+"$kiln" record load none c linked --dry-run 2>err.txt | grep '^records' >wanted.txt
+says out.txt "$(cat wanted.txt)"
+gzip <linked.zip >f
+refused f 'has a symbolic link'
+ln -s ../a.csv linked/outside.csv
+zip -q -r -y linked.zip linked
+run 1 record load none c linked.zip --dry-run
+says err.txt 'outside of the archive'
 zip -q a.zip a.csv
 cat a.zip a.zip >f
 refused f 'its directory'

@@ -344,7 +344,7 @@ declared_types_are_kept(void)
     column_check("BOOLEAN", "", VALUES(INT(1), NONE, INT(0)), "a=b {a:true} {} {a:false}");
     column_check("BOOLEAN", "", VALUES(INT(1), NONE, INT(2)), "a=l {a:1} {} {a:2}");
     column_check("instant", "", VALUES(WORD("1970-01-01 00:00:01")), "a=tsu:UTC {a:1000000}");
-    column_check("DATE", "", VALUES(WORD("1970-01-01")), "a=U {a:'1970-01-01'}");
+    column_check("DATE", "", VALUES(WORD("1970-01-01")), "a=tdD {a:0}");
     column_check("REAL ARRAY", "", VALUES(WORD("[1,2.5]"), NONE), "a=+l<item=g> {a:[1,2.5]} {}");
     column_check("DOCUMENT", "", VALUES(WORD("{\"b\":1}"), WORD("{\"c\":2}")),
                  "a=+s<b=l c=l> {a:{b:1}} {a:{c:2}}");
@@ -579,19 +579,32 @@ a_child_outlives_its_array_stream_and_result(void)
 }
 
 static void
-too_many_or_too_deep_fields_are_refused(void)
+too_many_or_too_deep_fields_become_json(void)
 {
+    enum { LEVELS = 200, KEYS = 1030 };
     struct ftk_buffer deep = {0}, wide = {0};
 
-    for (int i = 0; i < 20000; i++) {
-        ftk_buffer_printf(&deep, "%s", i == 0 ? "{\"a\":" : "[");
-        ftk_buffer_printf(&wide, "%s\"%d\":{\"a\":{\"a\":{\"a\":{\"a\":{\"a\":{\"a\":1}}}}}}",
-                          i == 0 ? "{\"a\":{" : ",", i);
-    }
-    for (int i = 0; i < 2; i++) {
-        struct job job = {.types = "", .texts = TEXTS((char *)(i == 0 ? deep : wide).bytes)};
-        CHECK_STATUS(job_run(&job), FTK_TOOBIG);
-        CHECK(strstr(ftk_error_last()->text, "column \"a\"") != NULL);
+    for (int i = 0; i < 2 * LEVELS; i++)
+        ftk_buffer_printf(&deep, "%s%s", i == 0 ? "{\"a\":" : "", i < LEVELS ? "[" : "]");
+    ftk_buffer_printf(&deep, "}");
+    for (int i = 0; i < KEYS; i++)
+        ftk_buffer_printf(&wide, "%s\"%d\":%s", i == 0 ? "{\"a\":{" : ",", i,
+                          i < KEYS - 3 ? "null"
+                                       : (const char *[]){"1", "[2,3]", "{\"b\":4}"}[i % 3]);
+    ftk_buffer_printf(&wide, "}}");
+    for (uint32_t rows = 1; rows <= 3; rows++) {
+        struct job job = {.options.batch_rows = rows, .types = ""};
+
+        job.texts = TEXTS((char *)deep.bytes);
+        REQUIRE_OK(job_run(&job));
+        CHECK(strncmp(shown, "a=U {a:'[[", 10) == 0 && strlen(shown) == 10 + 2 * LEVELS);
+        job.texts = TEXTS("{\"a\":{\"0\":0}}", (char *)wide.bytes, "{\"a\":{\"x\":[],\"0\":5}}");
+        REQUIRE_OK(job_run(&job));
+        CHECK_STR(shown, "a=U {a:'{\"0\":0}'} {a:'{\"1027\":[2,3],\"1028\":{\"b\":4},\"1029\":1}'} "
+                         "{a:'{\"0\":5,\"x\":[]}'}");
+        job.texts = TEXTS("{\"a\":1}", "{\"\\u0000\":2}");
+        REQUIRE_OK(job_run(&job));
+        CHECK_STR(shown, "a=l $rest=U {a:1} {$rest:'{\"\\u0000\":2}'}");
     }
     ftk_buffer_release(&deep);
     ftk_buffer_release(&wide);
@@ -631,4 +644,4 @@ TEST_MAIN("arrow_out", TEST(values_have_their_natural_types), TEST(a_type_may_wi
           TEST(sql_recalls_the_types_of_fields_that_it_names), TEST(the_types_of_loads_are_merged),
           TEST(fields_and_ids_can_be_selected), TEST(random_records_keep_their_values),
           TEST(batches_and_memory_are_bounded), TEST(a_child_outlives_its_array_stream_and_result),
-          TEST(too_many_or_too_deep_fields_are_refused), TEST(every_failure_is_reported))
+          TEST(too_many_or_too_deep_fields_become_json), TEST(every_failure_is_reported))
