@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_define.h -- the operations that copy a database's dictionary, and the schema changes
- * that only a database without partitions has.  docs/reference/wire.md describes them.
+ * that only a database without partitions has.  docs/internals/wire.md describes them.
  *
  * They run only in a session's transaction.  So a number that the client has read in its copy of
  * the dictionary is still valid.

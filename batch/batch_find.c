@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_find.c -- FIND, REVFIND and FINDCOUNT: the searches of kiln index search.
- * docs/reference/wire.md describes them.
+ * docs/internals/wire.md describes them.
  *
  * A partition returns a page, which the client merges.  Without PAGE, the reply has the position
  * that the command prints for a directory.

@@ -2,7 +2,7 @@
 /*
  * batch/batch_load.h -- the operations by which a client loads data into a database without
  * partitions: ROWS, PAIRS and IMPORT.  They run in a session's transaction, which may have any
- * number of them.  docs/reference/wire.md has their arguments.
+ * number of them.  docs/internals/wire.md has their arguments.
  *
  * The client has chosen the fields of its records on a copy of the dictionary, which may be
  * outdated.  So each ROWS names the fields that it uses, and the leader maps them to its own.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_prepare.c -- a partition's side of two-phase commit.  README.md has the protocol,
- * and docs/reference/format.md the rows.
+ * and docs/internals/format.md the rows.
  */
 #include <inttypes.h>
 #include <string.h>

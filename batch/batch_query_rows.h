@@ -3,7 +3,7 @@
  * batch/batch_query_rows.h -- the rows of QUERY: JSON, or packed for a result in Arrow.
  *
  * A client asks for packed rows with a prefix of the query, which is white space in JSON.
- * Bytes: docs/reference/wire.md, "Packed rows".
+ * Bytes: docs/internals/wire.md, "Packed rows".
  */
 #ifndef BATCH_QUERY_ROWS_H
 #define BATCH_QUERY_ROWS_H

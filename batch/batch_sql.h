@@ -12,7 +12,7 @@ enum { BATCH_SQL_RANGE_AFTER = 'r' };
 /* SQLPAGE's statement may begin with this comment, which has its 'now' in Unix milliseconds. */
 #define BATCH_SQL_NOW "/*now "
 /* A text that begins with this comment takes *packed rows*: each is one verbatim string of binary
- * values (docs/reference/wire.md). */
+ * values (docs/internals/wire.md). */
 #define BATCH_SQL_PACKED "/*packed_rows*/"
 #define BATCH_SQL_PACKED_FORMAT "row:"
 /* Limits are multiplied by this, because a row of the double 1 grows from 8 to 20 bytes. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * batch/batch_sql_pages.c -- SQLTABLE and SQLPAGE: a partition's share of SQL over a
- * partitioned database.  The client's share is in client/sql, and docs/reference/wire.md has the
+ * partitioned database.  The client's share is in client/sql, and docs/internals/wire.md has the
  * arguments.
  *
  * A node keeps no cursor between pages.  A statement's first column is an integer key, by which it

@@ -3,7 +3,7 @@
  * batch/batch_stage.c -- operations that are too large for one request (README.md).
  *
  * A *stage* is a list of operations that a client has uploaded in pieces.  It has no effect and
- * holds no lock until a batch runs it with STAGED.  docs/reference/format.md has the rows.
+ * holds no lock until a batch runs it with STAGED.  docs/internals/format.md has the rows.
  */
 #include <inttypes.h>
 #include <string.h>

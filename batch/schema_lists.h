@@ -10,7 +10,7 @@
 /* That a change may take from schema_columns_edit.storage for its lists. */
 enum { SCHEMA_LISTS_BYTES_MAX = 16 * PARTITION_SCHEMA_BYTES_MAX };
 
-/* A *named column* is kiln_column_info as it is sent (docs/reference/wire.md).  Three more flags
+/* A *named column* is kiln_column_info as it is sent (docs/internals/wire.md).  Three more flags
  * say that a record has brought the column, that the type of its field is inferred, or that the
  * user has just defined that. */
 enum { SCHEMA_NAMED_BROUGHT = 32, SCHEMA_NAMED_INFERRED = 64, SCHEMA_NAMED_DEFINED = 128 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch/schema_sql.c -- SQL's part of a partitioned database's schema: the operation SQLSCHEMA, and
- * the texts that each partition stores.  docs/reference/wire.md has the arguments.  In any
+ * the texts that each partition stores.  docs/internals/wire.md has the arguments.  In any
  * database, it also keeps a table's INTEGER PRIMARY KEY equal to the record's id. */
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch/split_internal.h -- the rows of a split's source, in BATCH_RULES
- * (docs/reference/format.md). */
+ * (docs/internals/format.md). */
 #ifndef REPLICATION_SPLIT_INTERNAL_H
 #define REPLICATION_SPLIT_INTERNAL_H
 

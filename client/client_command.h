@@ -48,7 +48,7 @@ void client_batch_add(kiln_client_batch *batch, const struct ftk_span *words, si
 ftk_status client_session_batch(kiln_client_session *session, const kiln_client_batch *batch,
                                 uint64_t due_ms, kiln_reply **reply_out);
 
-/* Add the internal operation SQLSCHEMA (docs/reference/wire.md).  Only client_schema_send runs that
+/* Add the internal operation SQLSCHEMA (docs/internals/wire.md).  Only client_schema_send runs that
  * batch. */
 void client_batch_sql_schema(kiln_client_batch *batch, const char *action,
                              struct ftk_span container, struct ftk_span key, struct ftk_span value);

@@ -7,7 +7,7 @@
  * tuple.  Keys with the same part types sort by the first part, then by the second, and so on.  The
  * encoding of a tuple's leading parts is a prefix of its key.
  *
- * The encoding is the one that indexes use (docs/reference/format.md), and it will not change.  It
+ * The encoding is the one that indexes use (docs/internals/format.md), and it will not change.  It
  * does not record types, so a key must be decoded with the types and flags that built it.
  *
  * Store a sensor's readings so that the newest sorts first:

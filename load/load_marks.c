@@ -101,7 +101,7 @@ load_mark_is_of_several(struct ftk_span value)
            mark.position.rows > 0 && mark.load != 0;
 }
 
-/* docs/reference/format.md describes the parts. */
+/* docs/internals/format.md describes the parts. */
 bool
 load_mark_has_borrowed_header(const struct load_mark_tail *tail)
 {

@@ -3,7 +3,7 @@
  * load/load_marks.h -- how far each file has been loaded.
  *
  * A *mark* is one pair of the collection LOAD_MARKS.  A load writes it in the transaction that
- * stores the file's records, so the two cannot disagree.  docs/reference/format.md has the layout.
+ * stores the file's records, so the two cannot disagree.  docs/internals/format.md has the layout.
  */
 #ifndef LOAD_MARKS_H
 #define LOAD_MARKS_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/feed_wire.h -- the operation CHANGES, which reads one page of the change feed.  Bytes:
- * docs/reference/wire.md.
+ * docs/internals/wire.md.
  *
  *     CHANGES sources position request
  */

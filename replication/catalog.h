@@ -2,7 +2,7 @@
 /*
  * replication/catalog.h -- the cluster version, the users, the layout of partitions and the list of
  * unpartitioned databases.  The whole catalog is one entry of the first group
- * (docs/reference/wire.md).
+ * (docs/internals/wire.md).
  *
  * A cluster has no catalog, and is at version 1, until it gets a database or a read replica.
  * Its first user raises it to version 3, and its first zone or partitioned database to version 4.

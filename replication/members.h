@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/members.h -- a group's configuration: who its members are, and what is to become of
- * them.  It is the content of a configuration entry.  Bytes: docs/reference/wire.md.
+ * them.  It is the content of a configuration entry.  Bytes: docs/internals/wire.md.
  */
 #ifndef REPLICATION_MEMBERS_H
 #define REPLICATION_MEMBERS_H

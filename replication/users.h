@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/users.h -- the table of users, which is a part of the catalog.  Bytes:
- * docs/reference/wire.md.
+ * docs/internals/wire.md.
  *
  * A *grant* gives a user a right on a *scope*: a database's name, USERS_REDIS or USERS_ALL.
  * An empty span is a table without users.

@@ -3,7 +3,7 @@
  * batch/export/export_sql.h -- adds the SQL schema of an export to that of a database.
  *
  * SQL keeps one pair for each object in the collections kiln.sql and kiln.schema
- * (docs/reference/format.md).  Their values are not interpreted here.
+ * (docs/internals/format.md).  Their values are not interpreted here.
  */
 #ifndef EXPORT_SQL_H
 #define EXPORT_SQL_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/changes/changes_format.h -- the bytes of the commit stream.  Also in
- * docs/reference/wire.md.
+ * docs/internals/wire.md.
  *
  * An entry is the version byte and one or more pieces.  A piece is:
  *

@@ -23,7 +23,7 @@
 
 struct changes;
 
-/* These numbers are on the wire (docs/reference/wire.md). */
+/* These numbers are on the wire (docs/internals/wire.md). */
 enum loan_step {
     LOAN_ASK = 1,      /* repeated until it is granted */
     LOAN_RENEW = 2,    /* `count` records have been sent */

@@ -5,7 +5,7 @@
  * A *section* holds consecutive committed entries, each with its term and time.  A node writes it,
  * the backup stores it as it is, and a restore applies it to a backup of any replica.  A section of
  * an encrypted node has a key of its own, which the node's secret encrypts.
- * Bytes: docs/reference/format.md.
+ * Bytes: docs/internals/format.md.
  */
 #ifndef ENGINE_CHANGES_SECTION_H
 #define ENGINE_CHANGES_SECTION_H

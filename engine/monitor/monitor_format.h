@@ -3,7 +3,7 @@
  * engine/monitor/monitor_format.h -- the bytes of the status page and of the control socket.
  *
  * Numbers are little-endian.  A text is filled up with zero bytes, of which it has at least one.
- * docs/reference/format.md, section 5, has the same as tables.
+ * docs/internals/format.md, section 5, has the same as tables.
  */
 #ifndef ENGINE_MONITOR_FORMAT_H
 #define ENGINE_MONITOR_FORMAT_H

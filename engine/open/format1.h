@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/open/format1.h -- reads a data file of format 1 (docs/reference/format.md).
+ * engine/open/format1.h -- reads a data file of format 1 (docs/internals/format.md).
  *
  * This is all the code that knows that format.  It reads the file directly, without the cache, and
  * verifies checksums, bounds, key order and key counts.  Every function returns FTK_CORRUPT for

@@ -3,7 +3,7 @@
  * engine/query/query_codec.c -- values as bytes: sort keys, rows for the sorter, and positions.
  *
  * A sort key uses the encodings of index keys, except that no text is truncated.  Rows exist only
- * in memory and in spill files.  Programs keep positions (docs/reference/format.md).
+ * in memory and in spill files.  Programs keep positions (docs/internals/format.md).
  */
 #include "engine/query/query_internal.h"
 #include "ftk/checksum.h"

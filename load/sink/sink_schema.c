@@ -188,7 +188,7 @@ out:
     return rc;
 }
 
-/* SQL needs both rows to give a table's columns their declared types (docs/reference/format.md). */
+/* SQL needs both rows to give a table's columns their declared types (docs/internals/format.md). */
 static ftk_status
 table_fetch(struct load_sink *sink)
 {

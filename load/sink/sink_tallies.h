@@ -18,7 +18,7 @@
  * compares its tally, so a request that a killed run has left in flight then has no effect.
  *
  * The file's *head* has the random number that names its tallies, and the file's identity.  It lies
- * in the partition of the mark.  docs/reference/format.md has the bytes.
+ * in the partition of the mark.  docs/internals/format.md has the bytes.
  */
 #ifndef LOAD_SINK_TALLIES_H
 #define LOAD_SINK_TALLIES_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/layout.h -- the part of the catalog that describes partitioned databases:
- * the nodes' zones and weights, and the nodes of each partition.  Bytes: docs/reference/wire.md.
+ * the nodes' zones and weights, and the nodes of each partition.  Bytes: docs/internals/wire.md.
  *
  * A *copy* is one node's replica of a partition.  The *plan* names the nodes that should have the
  * copies.  A *move* replaces one copy, and a partition has at most one move in flight.

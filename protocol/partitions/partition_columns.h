@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/partition_columns.h -- what a partitioned database's schema remembers of
- * ALTER TABLE and of loads.  Bytes: docs/reference/wire.md.
+ * ALTER TABLE and of loads.  Bytes: docs/internals/wire.md.
  *
  * - A column's *fill* is the value that it got in the rows which existed when it was added.
  * - A table's *revision* is that of the last schema change which renamed the table, or renamed,

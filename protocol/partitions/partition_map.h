@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/partition_map.h -- what a client needs to route requests to one database:
- * the reply of KILN.DB MAP.  Bytes: docs/reference/wire.md.
+ * the reply of KILN.DB MAP.  Bytes: docs/internals/wire.md.
  */
 #ifndef REPLICATION_PARTITION_MAP_H
 #define REPLICATION_PARTITION_MAP_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/partition_page.h -- the bytes in which a partition returns a part of a
- * list, so that a client can merge the lists of all partitions.  Bytes: docs/reference/wire.md.
+ * list, so that a client can merge the lists of all partitions.  Bytes: docs/internals/wire.md.
  *
  * A *page* has a continuation, a head, an index and rows.  The index has the sort key and the size
  * of each row.  Keys ascend bytewise, except in KEYREVRANGE.

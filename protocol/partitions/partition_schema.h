@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/partition_schema.h -- the schema of a partitioned database, as the catalog
- * stores it and the map carries it.  Bytes: docs/reference/wire.md.
+ * stores it and the map carries it.  Bytes: docs/internals/wire.md.
  *
  * The stored bytes are a *schema state*: the current schema, the schema that is being prepared, if
  * any, and the outcomes of the last changes.  Clients need only the current schema.
@@ -79,7 +79,7 @@ struct partition_index {
     struct partition_index_part parts[PARTITION_SCHEMA_PARTS_MAX];
 };
 
-/* A row of SQL's schema, such as the text of a CREATE TABLE.  docs/reference/wire.md has the
+/* A row of SQL's schema, such as the text of a CREATE TABLE.  docs/internals/wire.md has the
  * keys. */
 struct partition_text {
     uint32_t container; /* the text is dropped with this one; 0: with none */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * protocol/partitions/partition_settings.h -- the feeds and the expiry of a partitioned database.
- * Bytes: docs/reference/wire.md.
+ * Bytes: docs/internals/wire.md.
  *
  * Each *setting* is a text of the schema, as in partition_columns.h, so a client that does not know
  * it still reads the schema.  Its value is two numbers, and one that is all zero is not stored.

@@ -4,7 +4,7 @@
  *
  * It has two slots, which are written in turn; the valid one with the higher index counts.  A slot
  * is: checksum (8), size (4), and `size` bytes of position_encode.  Bytes:
- * docs/reference/format.md.
+ * docs/internals/format.md.
  */
 #include "ftk/checksum.h"
 #include "ftk/mem.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/machine/machine_format.h -- the bytes of entries, requests and snapshot chunks
- * (docs/reference/wire.md) and of a shard's tables (docs/reference/format.md), and the limits that
+ * (docs/internals/wire.md) and of a shard's tables (docs/internals/format.md), and the limits that
  * decide replies.
  *
  * All of it is frozen: replicas that differ in one of these numbers come to differ in their state.

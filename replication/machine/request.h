@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/machine/request.h -- what a client asks of a shard, as bytes for the log: the table
- * of commands, and how requests and entries are put together.  Bytes: docs/reference/wire.md.
+ * of commands, and how requests and entries are put together.  Bytes: docs/internals/wire.md.
  *
  * An entry is a header and a row of requests.  A request is one command, or those of a transaction
  * with the keys that it has watched.  What is too large for an entry goes through the log in

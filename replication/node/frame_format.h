@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/node/frame_format.h -- every byte between two nodes.  Also in docs/reference/wire.md.
+ * replication/node/frame_format.h -- every byte between two nodes.  Also in docs/internals/wire.md.
  *
  * A frame, little-endian:
  *

@@ -3,7 +3,7 @@
  * replication/node/group_open.c -- a group's state record, and how log and state machine are
  * brought together: at a start, and after a snapshot.
  *
- * The record is the state of the group's stream (docs/reference/format.md): term, vote, and of the
+ * The record is the state of the group's stream (docs/internals/format.md): term, vote, and of the
  * entry before the stream's first its term and the configuration in force.  How far the entries are
  * applied is known to the state machine alone, which has it in the transaction that applies them.
  */

@@ -12,7 +12,7 @@
  * learn that when they dial a member, and a node of the successor answers at that address.  The
  * successor dials none of them, so a recovered copy that runs elsewhere harms no cluster.
  *
- * The record is the state of stream 0 (docs/reference/format.md).
+ * The record is the state of stream 0 (docs/internals/format.md).
  */
 #include <inttypes.h>
 

@@ -7,7 +7,7 @@
  * any other every few election times.  Free space alone does not count as a change.  A new leader,
  * configuration, catalog or schema is reported at once.
  * Reports are not stored: a new leader of the cluster gets them all again.  Bytes:
- * docs/reference/wire.md.
+ * docs/internals/wire.md.
  */
 #include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"

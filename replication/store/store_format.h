@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/store/store_format.h -- what a store keeps in a kiln database beside its user's
- * collections (docs/reference/format.md).  Frozen.
+ * collections (docs/internals/format.md).  Frozen.
  *
  * The engine has no empty key.  The value of a collection's empty key is therefore an item of the
  * collection STORE_EMPTY_KEYS, which is made with the first of them.  The item's key:

@@ -17,7 +17,7 @@ defaults_check(kiln_sql *sql)
                : sql_fail(sql, KILN_INVALID, "names that begin with kiln$ are reserved");
 }
 
-/* The file begins with four headers of 4 KiB, spread over 64 KiB (docs/reference/format.md).  The
+/* The file begins with four headers of 4 KiB, spread over 64 KiB (docs/internals/format.md).  The
  * pages between them never hold anything. */
 static int64_t
 blank_pages(uint32_t page_bytes)

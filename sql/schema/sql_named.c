@@ -54,7 +54,7 @@ sql_named_path(const struct sql_table *table, const char *name, kiln_field field
     return (kiln_path){0};
 }
 
-/* SQL of 0.3.0 has kept columns without values in a row of its own (docs/reference/format.md). */
+/* SQL of 0.3.0 has kept columns without values in a row of its own (docs/internals/format.md). */
 static bool
 has_kept_columns(const struct sql_table *table)
 {

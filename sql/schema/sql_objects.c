@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/schema/sql_objects.c -- views, triggers, index texts and numbers in kiln.schema
- * (docs/reference/format.md). */
+ * (docs/internals/format.md). */
 #include <stdlib.h>
 
 #include "sql/sql_schema_internal.h"

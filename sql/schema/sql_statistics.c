@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/schema/sql_statistics.c -- see sql/schema/sql_statistics.h and docs/reference/format.md. */
+/* sql/schema/sql_statistics.c -- see sql/schema/sql_statistics.h and docs/internals/format.md. */
 #include "sql/schema/sql_statistics.h"
 
 #include <stdlib.h>

@@ -206,7 +206,7 @@ out:
 
 /* ---- definitions without their table or index ------------------------------------------------ */
 
-/* A key that ends with a zero is no declaration (docs/reference/format.md, 2.8). */
+/* A key that ends with a zero is no declaration (docs/internals/format.md, 2.8). */
 static kiln_status
 declarations_audit(const struct audit *audit)
 {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# docs/reference/format.md says what the *_format.h headers say: each table row that begins with a
+# docs/internals/format.md says what the *_format.h headers say: each table row that begins with a
 # number and names a constant or a field in `backticks` becomes a static assertion, and so does each
 # "4,096 (`NAME`)" or "4,096 bytes (`NAME`)"; offsets and sizes of a table leave no gap; each
 # constant of the headers that is an offset or a value on disk is in the document, and is asserted
@@ -92,7 +92,7 @@ check() {
     return $bad
 }
 
-document=$KILN_SRC/docs/reference/format.md
+document=$KILN_SRC/docs/internals/format.md
 names=$(constants)
 [ "$(wc -l <<<"$names")" -ge 80 ] || { echo "few constants found in the headers"; faults=1; }
 check "$document" || faults=1

@@ -2,7 +2,7 @@
 /*
  * utils/cluster/kiln_backup_set.h -- a backup set: the backup of a partitioned database.  It is a
  * directory with a manifest and one ordinary backup for each partition.  Bytes:
- * docs/reference/format.md.
+ * docs/internals/format.md.
  */
 #ifndef UTILS_KILN_BACKUP_SET_H
 #define UTILS_KILN_BACKUP_SET_H

@@ -2,7 +2,7 @@
 /*
  * utils/cluster/kiln_bundle.h -- a *bundle* is the backup of a whole cluster.  It is a directory:
  *
- *     manifest          lists the parts; its bytes are in docs/reference/format.md
+ *     manifest          lists the parts; its bytes are in docs/internals/format.md
  *     redis.backup      the Redis data and the users
  *     databases/NAME    an ordinary backup, or the backup set of a partitioned database
  *

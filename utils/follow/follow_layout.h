@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/follow/follow_layout.h -- the objects under a prefix.  docs/reference/format.md defines
+ * utils/follow/follow_layout.h -- the objects under a prefix.  docs/internals/format.md defines
  * their names and bytes.  Every call that takes a prefix may also return the store's errors.
  */
 #ifndef UTILS_FOLLOW_LAYOUT_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * utils/follow/follow_notes.h -- the two small files with which a database proves its place in a
- * line of descent.  docs/reference/format.md defines them.  A damaged one counts as absent.
+ * line of descent.  docs/internals/format.md defines them.  A damaged one counts as absent.
  */
 #ifndef UTILS_FOLLOW_NOTES_H
 #define UTILS_FOLLOW_NOTES_H

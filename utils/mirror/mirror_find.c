@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/mirror/mirror_find.c -- searches of an index, with the operation FIND
- * (docs/reference/wire.md). */
+ * (docs/internals/wire.md). */
 #include "ftk/mem.h"
 #include "ftk/text_decode.h"
 #include "load/base/kiln_value.h"

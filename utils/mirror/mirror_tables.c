@@ -15,7 +15,7 @@
 #include "sql/sql_partitions.h"
 #include "utils/mirror/mirror_internal.h"
 
-/* docs/reference/format.md, 2.8 */
+/* docs/internals/format.md, 2.8 */
 enum { OBJECT_ORDER, OBJECT_NAME, OBJECT_OWNER, OBJECT_STATEMENT };
 
 struct planning {

@@ -4,7 +4,7 @@
  *
  * The duty deletes records directly, so it fires no trigger and obeys no foreign key.  Expiry can
  * be turned on without the SQL library, so this file reads the stored statements itself
- * (docs/reference/format.md).  SQLite has already accepted them, so it only needs their tokens.
+ * (docs/internals/format.md).  SQLite has already accepted them, so it only needs their tokens.
  */
 #include <string.h>
 

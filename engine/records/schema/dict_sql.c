@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/schema/dict_sql.c -- see dict_sql.h.  docs/reference/format.md has the rows.
+ * engine/records/schema/dict_sql.c -- see dict_sql.h.  docs/internals/format.md has the rows.
  *
  * It reads only the words of a statement.  So it may refuse a change that concerns no statement,
  * because a word is equal by chance.  The SQL statement that it recommends then works.

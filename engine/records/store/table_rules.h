@@ -2,7 +2,7 @@
 /*
  * engine/records/store/table_rules.h -- which rules SQL has for a container.
  *
- * They are read from the stored statements (docs/reference/format.md, 2.8), so they cover the
+ * They are read from the stored statements (docs/internals/format.md, 2.8), so they cover the
  * tables of every release, and need no SQL library.  This says only that a rule exists, and for
  * which column.  It evaluates no expression.
  */

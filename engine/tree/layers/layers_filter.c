@@ -4,7 +4,7 @@
  *
  * The filter is a tree of *blocks*.  A block covers the keys after the previous block's key, up to
  * and including its own.  So a merge appends and removes blocks along with their keys.  All bits of
- * one key lie in one line of its block.  docs/reference/format.md defines the bits.
+ * one key lie in one line of its block.  docs/internals/format.md defines the bits.
  */
 #include "engine/tree/layers/layers.h"
 #include "ftk/checksum.h"

@@ -17,7 +17,7 @@ number() {
 }
 
 # The pages of trees that the last checkpoint reaches: those whose bit is set in the newer copy of
-# the space map (docs/reference/format.md, 1.5), behind the headers and the map itself.
+# the space map (docs/internals/format.md, 1.5), behind the headers and the map itself.
 newer=$map
 [ "$(number whole/data.kdb $(((map + 1) * page + 32)))" -gt "$(number whole/data.kdb $((map * page + 32)))" ] &&
     newer=$((map + 1))
