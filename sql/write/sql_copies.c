@@ -163,6 +163,20 @@ out:
 }
 
 kiln_status
+sql_copy_of_text(struct sql_table *table, int column, struct sql_span text,
+                 struct sql_copy *copy_out)
+{
+    struct sql_write write = {
+        .sql = table->sql, .table = table, .text = sqlite3_mprintf("%.*s", SQL_SPAN(text))};
+    const kiln_status rc = write.text != NULL ? copied_find(&write) : sql_no_memory(table->sql);
+
+    *copy_out = rc == KILN_OK ? write.copied[column] : (struct sql_copy){0};
+    sqlite3_free(write.copied);
+    sqlite3_free(write.text);
+    return rc;
+}
+
+kiln_status
 sql_copy_find(const struct sql_row *row, const struct sql_column *column, struct sql_copy *copy_out)
 {
     struct sql_write *write = row->write;
@@ -171,6 +185,8 @@ sql_copy_find(const struct sql_row *row, const struct sql_column *column, struct
 
     *copy_out = (struct sql_copy){.is_copy = copies_table,
                                   .is_widened = copies_table && sql_column_is_widened(column)};
+    if (!copies_table && row->given == NULL && row->values != NULL)
+        return sql_copy_of_triggers(row, (int)(column - row->table->columns), copy_out);
     if (copies_table || write == NULL || write->table != row->table)
         return rc;
     SQL_TRY(write->copied != NULL ? KILN_OK : copied_find(write));

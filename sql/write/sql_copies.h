@@ -28,11 +28,13 @@ struct sql_copy {
     bool is_widened; /* the source is a widened column ... */
     bool is_own;     /* ... and no other than this one, in the same row */
     bool is_typed;   /* the source has no tags, but may have booleans, instants or objects */
+    bool is_mixed;   /* of temporary triggers: some keep the stored value, and some do not */
     uint8_t others;  /* the tags of the values that are not from a widened column */
 };
 
 struct sql_row;
 struct sql_column;
+struct sql_table;
 
 /* Returns false if memory is short. */
 bool sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array);
@@ -40,6 +42,11 @@ void sql_copies_free(struct sql_copies *copies);
 /* errors: those of sql_origin_find. */
 kiln_status sql_copy_find(const struct sql_row *row, const struct sql_column *column,
                           struct sql_copy *copy_out);
+/* What one statement of a temporary trigger stores in a column.  errors: as above. */
+kiln_status sql_copy_of_text(struct sql_table *table, int column, struct sql_span text,
+                             struct sql_copy *copy_out);
+/* sql_temp_triggers.c: sql_copy_find for the row of such a trigger. */
+kiln_status sql_copy_of_triggers(const struct sql_row *row, int column, struct sql_copy *copy_out);
 /* Sets *shapes_out to the kiln_shapes that a text for this column may have had.  That is
  * KILN_SHAPES_NONE unless it is a copy.  errors: those of sql_origin_find. */
 kiln_status sql_copy_shapes(const struct sql_row *row, const struct sql_column *column,

@@ -542,13 +542,20 @@ type_is_old(const struct sql_row *row, const struct sql_column *column, sqlite3_
     kiln_item item = {0};
     kiln_status rc = KILN_OK;
 
-    if (row->given == NULL) { /* in a temporary trigger, an old value has at least been read */
-        *old_out = stored == 0 || !sql_column_is_widened(column) || may_get_type(row, column);
-        return rc;
-    }
     if (stored == 0 && !may_get_type(row, column))
         return rc;
     SQL_TRY(sql_copy_find(row, column, &copy));
+    const bool is_unread = sql_column_is_widened(column) && !may_get_type(row, column);
+
+    if (row->given == NULL && is_unread) { /* a temporary trigger cannot have passed it on */
+        *old_out = false;
+        goto out;
+    }
+    if (copy.is_mixed && stored != 0)
+        SQL_TRY(sql_fail(row->sql, KILN_UNSUPPORTED,
+                         "cannot tell whether %s.%s keeps its type, because only some temporary "
+                         "triggers pass its value on; use one statement for that column",
+                         row->table->name, column->name));
     if (copy.is_own || copy.is_typed)
         goto out;
     if (may_get_type(row, column))

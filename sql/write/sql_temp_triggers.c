@@ -6,6 +6,7 @@
  * Only the triggers' texts show which columns they name.  If those disagree, the row is refused.
  */
 #include "sql/sql_write_internal.h"
+#include "sql/write/sql_copies.h"
 
 /* ---- the columns that it names --------------------------------------------------------------- */
 
@@ -25,6 +26,8 @@ struct census {
     int column;
     void (*count)(struct census *census, const struct sql_head *head);
     uint32_t yes, no;
+    struct sql_copy copy; /* of those that count as `no` in keeping_count */
+    kiln_status status;
 };
 
 static void
@@ -87,6 +90,63 @@ sql_row_omits(const struct sql_row *row, int column, bool *omits_out)
                       "own triggers name that column; name it in all of them",
                       row->table->name, row->table->columns[column].name);
     return rc;
+}
+
+/* ---- the type of a value --------------------------------------------------------------------- */
+
+/* Has the statement NEW.name or OLD.name? */
+static bool
+names_trigger_row(struct sql_span text, const char *name)
+{
+    for (struct sql_token at = sql_token_at(text.text); at.text < text.end;
+         at = sql_token_after(at)) {
+        if (!sql_token_names(at, "new") && !sql_token_names(at, "old"))
+            continue;
+        const struct sql_token dot = sql_token_after(at);
+
+        if (sql_token_is(dot, ".") && sql_token_names(sql_token_after(dot), name))
+            return true;
+    }
+    return false;
+}
+
+/* Does the statement pass on the column's stored value?  UPDATE ... FROM does for all that it omits. */
+static void
+keeping_count(struct census *census, const struct sql_head *head)
+{
+    const struct sql_row *row = census->row;
+    const struct sql_span text = {head->start, sql_statement_end(head->start)};
+    struct sql_copy copy;
+
+    if (head->verb != row->verb || census->status != KILN_OK)
+        return;
+    if (!sql_head_names(head, row->table, census->column)) {
+        census->yes +=
+            head->verb == SQL_UPDATE && sql_keyword_find(head->rest, "FROM").text < text.end;
+        return;
+    }
+    census->status = sql_copy_of_text(row->table, census->column, text, &copy);
+    const bool is_unknown = copy.is_copy && !copy.is_widened;
+    const bool keeps =
+        copy.is_own || copy.is_typed ||
+        (is_unknown && names_trigger_row(text, row->table->columns[census->column].name));
+
+    census->yes += keeps;
+    census->no += !keeps;
+    census->copy.is_widened |= copy.is_widened;
+    census->copy.others |= copy.others;
+}
+
+kiln_status
+sql_copy_of_triggers(const struct sql_row *row, int column, struct sql_copy *copy_out)
+{
+    struct census census = {.row = row, .column = column, .count = keeping_count};
+    const kiln_status rc = triggers_count(&census);
+
+    *copy_out = census.copy;
+    copy_out->is_own = census.no == 0;
+    copy_out->is_mixed = census.yes > 0 && census.no > 0;
+    return rc != KILN_OK ? rc : census.status;
 }
 
 /* ---- an aggregate over no rows --------------------------------------------------------------- */

@@ -569,6 +569,30 @@ class Widened(OneNode):
                 client.sql("UPDATE t SET n = ? WHERE k = ?", [twin, key])
             self.assertEqual(self.stored(client, "t"), list(map(repr, twins)), url)
 
+    def test_a_temporary_trigger_stores_the_twin_of_a_value(self):
+        cases = [("UPDATE t SET n = 1 WHERE n = 'true'", "1"), ("UPDATE t SET n = k WHERE n", "1"),
+                 ("UPDATE t SET n = NEW.x WHERE n", "1"), ("UPDATE t SET n = n", "True"),
+                 ("UPDATE t SET k = x FROM fired WHERE k = x", "True"),
+                 ("UPDATE t SET n = (SELECT n FROM u WHERE k = 1) WHERE k = 1", "True")]
+        with kiln.open("directory") as db:
+            with db.write() as txn:
+                txn.define_field("m", kiln.Type.ANY)
+                for name in "tu":
+                    txn.container(name, create=True)
+                txn.container("declared", create=True).add({"m": True})
+        with kiln.connect("directory") as client:
+            self.mixed(client, "u", [True, "x"])
+        for text, stored in cases + [("UPDATE declared SET m = 1", "1")]:
+            with kiln.connect("directory") as client:
+                self.mixed(client, "t", [True, "x"])
+            with kiln.open("directory") as db:
+                db.sql("CREATE TEMP TABLE fired(x)")
+                db.sql(f"CREATE TEMP TRIGGER sets AFTER INSERT ON fired BEGIN {text}; END")
+                db.sql("INSERT INTO fired VALUES (1)")
+            with kiln.connect("directory") as client:
+                name, field = ("declared", "m") if "declared" in text else ("t", "n")
+                self.assertEqual(repr(client.get(name, 1)[field]), stored, text)
+
     def test_a_copy_keeps_its_type(self):
         for url, client in self.targets():
             self.mixed(client, "t", [True, NOON, {"a": 1}, 7, "x"])
