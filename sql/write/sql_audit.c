@@ -7,6 +7,9 @@
  */
 #include "sql/sql_audit.h"
 
+#include <math.h>
+
+#include "sql/sql_read_internal.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
@@ -76,6 +79,36 @@ stray_field_fail(kiln_sql *sql, kiln_field field)
     return sql_fail(sql, KILN_CONSTRAINT, "the table has no column for the field %s", info.name);
 }
 
+/* Is it a text that numeric affinity converts?  strtod also reads hexadecimals, inf and nan. */
+static bool
+is_number_text(const kiln_item *item)
+{
+    const kiln_datum text = sql_datum_of_item(item);
+
+    if (item->type != KILN_TEXT || !sql_text_is_number(&text, &(double){0}))
+        return false;
+    for (const char *letter = "xXnN"; *letter != '\0'; letter++)
+        if (memchr(text.data, *letter, text.size) != NULL)
+            return false;
+    return true;
+}
+
+/* A write of a record by an earlier release has not applied the column's affinity. */
+static kiln_status
+affinity_check(kiln_sql *sql, const struct sql_column *column, const kiln_item *item)
+{
+    const bool is_number =
+        item->type == KILN_INT || (item->type == KILN_DOUBLE && !isnan(item->real));
+
+    if (column->affinity == SQL_AFFINITY_TEXT && is_number)
+        return sql_fail(sql, KILN_CONSTRAINT, "column %s has a number that is not stored as a text",
+                        column->name);
+    if (sql_column_is_numeric(column) && is_number_text(item))
+        return sql_fail(sql, KILN_CONSTRAINT, "column %s has a number that is stored as a text",
+                        column->name);
+    return KILN_OK;
+}
+
 /* The engine checks the type of each value, but not the shape that the declaration gives it. */
 static kiln_status
 shape_check(const struct audit *audit, const kiln_item *item)
@@ -93,7 +126,7 @@ shape_check(const struct audit *audit, const kiln_item *item)
     if (kiln_record_find(audit->row.record, item->field, 1, &second) == KILN_OK)
         return sql_fail(audit->sql, KILN_CONSTRAINT, "column %s has a list, but is no ARRAY",
                         column->name);
-    return KILN_OK;
+    return affinity_check(audit->sql, column, item);
 }
 
 static kiln_status

@@ -131,6 +131,13 @@ for db in "$nodes/rows" "$PWD/rows.db"; do
     ends 0 ok check
 done
 
+db=$PWD/unconverted.db
+works sql --create "CREATE TABLE t(price); INSERT INTO t VALUES ('9.99'), ('0x10'), ('2024-01-05'), (7)"
+declare_as t 'price DECIMAL'
+ends 1 'table t, record 1: column price has a number that is stored as a text *1 finding' check
+works sql 'UPDATE t SET price = price'
+ends 0 ok check
+
 db=$PWD/renamed.db
 works sql --create 'CREATE TABLE people(a INTEGER NOT NULL, b TEXT, CHECK (a > 0)); CREATE VIEW own AS SELECT mine(1)'
 works 'record load' other --create <<<'{"a":1,"b":"x"}'

@@ -135,7 +135,8 @@ struct census {
     uint64_t valued[TABLE_COLUMNS_MAX / 64];
     uint64_t named[TABLE_COLUMNS_MAX / 64]; /* with a value, or with an explicit null */
     bool may_convert;                       /* SQL might store a value with another type */
-    kiln_field foreign;                     /* a column with a value that only SQL can convert */
+    kiln_field foreign;                     /* a column with a value of a type that SQL lacks */
+    kiln_field unconverted;                 /* a column with a value of the wrong kind for it */
 };
 
 static bool
@@ -165,34 +166,61 @@ column_find(const struct table_rules *rules, kiln_field field, uint32_t guess)
     return rules->column_count;
 }
 
-/* It may err towards true.  A date is no number. */
-static bool
-looks_numeric(const uint8_t *text, size_t size)
+/* Advance past at most `limit` of these characters, and return how many there were. */
+static size_t
+characters_skip(struct ftk_span *text, const char *characters, size_t limit)
 {
-    static const char characters[] = "0123456789+-.eE \t\n\v\f\r";
+    size_t count = 0;
 
-    for (size_t i = 0; i < size; i++) {
-        const bool follows_digit = i > 0 && text[i - 1] >= '0' && text[i - 1] <= '9';
-
-        if (memchr(characters, text[i], sizeof(characters) - 1) == NULL)
-            return false;
-        if (follows_digit && text[i] == '-')
-            return false;
-    }
-    return size > 0;
+    for (; count < limit && text->size > 0; count++, text->bytes++, text->size--)
+        if (*text->bytes == '\0' || strchr(characters, *text->bytes) == NULL)
+            break;
+    return count;
 }
 
-/* In kiln's dialect, the only affinity is the numeric one. */
+/* Does numeric affinity convert the text? */
 static bool
-may_convert(const struct table_rules *rules, const struct kiln_record *record,
-            const struct record_item *item)
+spells_number(struct ftk_span text)
+{
+    static const char blanks[] = " \t\n\v\f\r", digits[] = "0123456789";
+
+    characters_skip(&text, blanks, SIZE_MAX);
+    characters_skip(&text, "+-", 1);
+    size_t count = characters_skip(&text, digits, SIZE_MAX);
+
+    if (characters_skip(&text, ".", 1) > 0)
+        count += characters_skip(&text, digits, SIZE_MAX);
+    if (characters_skip(&text, "eE", 1) > 0) {
+        characters_skip(&text, "+-", 1);
+        if (characters_skip(&text, digits, SIZE_MAX) == 0)
+            return false;
+    }
+    characters_skip(&text, blanks, SIZE_MAX);
+    return count > 0 && text.size == 0;
+}
+
+/* Would SQL store a text as a number, or the reverse?  A search would miss it unconverted. */
+static bool
+changes_kind(uint32_t column_flags, const struct kiln_record *record,
+             const struct record_item *item)
+{
+    if (item->type == KILN_INT || item->type == KILN_DOUBLE)
+        return (column_flags & COLUMN_TEXTUAL) != 0;
+    if (item->type != KILN_TEXT || (column_flags & COLUMN_NUMERIC) == 0)
+        return false;
+    return spells_number((struct ftk_span){record->body + item->offset, item->bytes});
+}
+
+/* May SQL store a number as an equal one of the other type?  Only a flexible table has columns
+ * with REAL affinity. */
+static bool
+may_retype_number(const struct table_rules *rules, const struct kiln_record *record,
+                  const struct record_item *item)
 {
     switch (item->type) {
-    case KILN_TEXT: return looks_numeric(record->body + item->offset, item->bytes);
     case KILN_INT: return rules->is_flexible;
     case KILN_DOUBLE:
-        return rules->is_flexible ||
-               record_item_double(record, item) == trunc(record_item_double(record, item));
+        return record_item_double(record, item) == trunc(record_item_double(record, item));
     default: return false;
     }
 }
@@ -224,7 +252,11 @@ item_count(const struct table_rules *rules, const struct kiln_record *record, ui
     if (mark == 0 && !is_nan) /* SQL reads a NaN as NULL */
         census->valued[place / 64] |= UINT64_C(1) << place % 64;
     if (mark == 0 && (flags & COLUMN_CONVERTS) != 0)
-        census->may_convert |= may_convert(rules, record, item);
+        census->may_convert |= may_retype_number(rules, record, item);
+    if (mark == 0 && !is_nan && changes_kind(flags, record, item)) {
+        census->may_convert = true;
+        census->unconverted = item->field;
+    }
     if (mark == 0 && is_foreign(flags, item->type)) {
         census->may_convert = true;
         if ((flags & COLUMN_ARRAY) == 0)
@@ -239,7 +271,7 @@ census_begin(const struct table_rules *rules, struct census *census)
     for (uint32_t word = 0; word * 64 < rules->column_count; word++)
         census->valued[word] = census->named[word] = 0;
     census->may_convert = false;
-    census->foreign = 0;
+    census->foreign = census->unconverted = 0;
 }
 
 /* Count the items from `number` on, up to the first that does not fit.  Returns its number. */
@@ -477,7 +509,7 @@ table_admit(struct records_txn *state, const struct dict_container *container,
     const bool is_new = write->verb == KILN_ROW_INSERT;
     const char *need = rules->needs[write->verb];
     const struct table_column *lacking = NULL;
-    kiln_field foreign = 0;
+    kiln_field foreign = 0, unconverted = 0;
     bool prefers_sql = false;
     struct census census;
     ftk_status rc = FTK_OK;
@@ -492,6 +524,7 @@ table_admit(struct records_txn *state, const struct dict_container *container,
             FTK_TRY(misfit_judge(state, container, write, at++));
         lacking = lacking_find(rules, &census, is_new);
         foreign = census.foreign;
+        unconverted = census.unconverted;
         prefers_sql = lacking != NULL || census.may_convert || rules->has_on_conflict;
     }
     if (need == NULL && !prefers_sql)
@@ -508,6 +541,10 @@ table_admit(struct records_txn *state, const struct dict_container *container,
                       "column %.64s.%.64s cannot hold a boolean, an instant or an object; store an "
                       "integer or a text",
                       container->name, dict_field_name(state->dict, foreign));
+    } else if (unconverted != 0) {
+        rc = FTK_FAIL(FTK_CONSTRAINT,
+                      "column %.64s.%.64s converts between a number and its text, " WITHOUT_SQL,
+                      container->name, dict_field_name(state->dict, unconverted));
     }
 out:
     return rc;

@@ -180,7 +180,14 @@ table_catalog_close(struct table_catalog *catalog)
 /* ---- a CREATE TABLE statement ---------------------------------------------------------------- */
 
 /* Further flags of a column. */
-enum { IN_PRIMARY_KEY = 1 << 8, IN_UNIQUE = 1 << 9, IS_INTEGER = 1 << 10 };
+enum {
+    IN_PRIMARY_KEY = 1 << 8,
+    IN_UNIQUE = 1 << 9,
+    IS_INTEGER = 1 << 10,
+    NAMES_INT = 1 << 11, /* a word of its type has these letters */
+    NAMES_TEXT = 1 << 12,
+    NAMES_BLOB = 1 << 13,
+};
 
 static const char *const table_constraints[] = {"CONSTRAINT", "PRIMARY", "UNIQUE",
                                                 "CHECK",      "FOREIGN", NULL};
@@ -251,6 +258,41 @@ definition_begin(struct reading *reading)
     reading->type_words = 0;
 }
 
+static uint32_t
+affinity_names(const char *word)
+{
+    static const struct {
+        const char *part;
+        uint32_t flag;
+    } names[] = {{"INT", NAMES_INT},
+                 {"CHAR", NAMES_TEXT},
+                 {"CLOB", NAMES_TEXT},
+                 {"TEXT", NAMES_TEXT},
+                 {"BLOB", NAMES_BLOB}};
+    uint32_t flags = 0;
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+        if (strcasestr(word, names[i].part) != NULL)
+            flags |= names[i].flag;
+    return flags;
+}
+
+/* SQLite's rules, in their order.  In a STRICT table, the type ANY converts nothing. */
+static void
+affinities_settle(const struct reading *reading)
+{
+    for (uint32_t i = 0; i < reading->rules->column_count && !reading->is_strict; i++) {
+        uint32_t *flags = &reading->rules->columns[i].flags;
+
+        if ((*flags & COLUMN_CONVERTS) == 0)
+            continue;
+        if ((*flags & NAMES_INT) != 0 || (*flags & (NAMES_TEXT | NAMES_BLOB)) == 0)
+            *flags |= COLUMN_NUMERIC;
+        else if ((*flags & NAMES_TEXT) != 0 && reading->rules->is_flexible)
+            *flags |= COLUMN_TEXTUAL;
+    }
+}
+
 static void
 type_read(struct reading *reading)
 {
@@ -260,6 +302,7 @@ type_read(struct reading *reading)
     column->flags &= ~(uint32_t)(IS_INTEGER | COLUMN_ARRAY);
     if (reading->type_words++ == 0 && stored_sql_names_match(tokens->text, "INTEGER"))
         column->flags |= IS_INTEGER;
+    column->flags |= affinity_names(tokens->text);
     if (column->field == 0)
         return;
     if (follows(reading, "MAYBE") || stored_sql_is_maybe_array(tokens)) /* whatever the type */
@@ -622,6 +665,7 @@ declaration_read(const struct table_catalog *catalog, kiln_txn *txn, const struc
         goto out;
     }
     rules->is_declared = true;
+    affinities_settle(&reading);
     primary_key_settle(&reading);
     /* The unique indexes that span partitions are not in a partition's dictionary. */
     if (catalog->declarations.prefix[0] == '\0' && lacks_key_index(dict, rules))

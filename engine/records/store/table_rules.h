@@ -20,6 +20,8 @@ enum {
     COLUMN_ARRAY = 4,
     COLUMN_CONVERTS = 8, /* its field takes any type, and its declared type converts some values */
     COLUMN_ANY = 16,     /* its field takes any type, also those that SQL lacks */
+    COLUMN_NUMERIC = 32, /* with COLUMN_CONVERTS: SQL stores a text that spells a number as that */
+    COLUMN_TEXTUAL = 64, /* with COLUMN_CONVERTS: SQL stores a number as a text */
 };
 
 struct table_column {

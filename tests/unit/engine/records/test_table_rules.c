@@ -8,6 +8,8 @@
 #include "kiln_json.h"
 #include "tests/support/test.h"
 
+#define FLEXIBLE "\n;VALUES('flexible types')"
+
 static kiln_db *db;
 static kiln_txn *txn;
 static kiln_container table;
@@ -144,6 +146,47 @@ statements_are_read_as_sqlite_does(void)
             CHECK_STR(kiln_error_last()->text, declaration);
         REQUIRE_OK(kiln_container_count(txn, table, &count));
         CHECK_EQ(count, cases[i].refusal == NULL);
+        table_close();
+    }
+}
+
+static void
+a_value_that_sql_would_convert_is_refused(void)
+{
+    static const struct {
+        const char *type, *options, *value;
+        bool is_stored;
+    } cases[] = {
+        {"DECIMAL(9, 2)", "", "\"9.99\"", false},
+        {"DECIMAL(9, 2)", "", "7.0", true},
+        {"DATE", "", "\" -.5e+3 \"", false},
+        {"DATE", "", "\"2024-01-05\"", true},
+        {"INET", "", "\"10.0.0.1\"", true},
+        {"JSON", "", "\"1e\"", true},
+        {"JSON", "", "\"\"", true},
+        {"", "", "\"7\"", true},
+        {"ANY", "", "\"7\"", false},
+        {"ANY", "STRICT", "\"7\"", true},
+        {"blob", "", "\"7\"", true},
+        {"VARYING character(9)", FLEXIBLE, "7", false},
+        {"TEXT", FLEXIBLE, "2.5", false},
+        {"TEXT", FLEXIBLE, "\"7\"", true},
+        {"TEXT POINT", FLEXIBLE, "7", true},
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        char declaration[128], json[64];
+        kiln_field field;
+
+        (void)snprintf(declaration, sizeof(declaration), "CREATE TABLE t(a, b, c, d %s) %s",
+                       cases[i].type, cases[i].options);
+        (void)snprintf(json, sizeof(json), "{\"d\":%s}", cases[i].value);
+        table_open(declaration);
+        REQUIRE_OK(kiln_container_field_define(txn, table, "d", KILN_ANY, 0, &field));
+        const kiln_status status = add(json, 0);
+
+        if (cases[i].is_stored ? status != KILN_OK : !is_refused(status, "t.d converts"))
+            CHECK_STR(json, declaration);
         table_close();
     }
 }
@@ -295,7 +338,8 @@ an_untyped_column_takes_no_boolean_or_object(void)
     table_close();
 }
 
-TEST_MAIN("table_rules", TEST(statements_are_read_as_sqlite_does), TEST(the_key_is_the_id),
+TEST_MAIN("table_rules", TEST(statements_are_read_as_sqlite_does),
+          TEST(a_value_that_sql_would_convert_is_refused), TEST(the_key_is_the_id),
           TEST(a_run_of_adds_skips_no_rule), TEST(a_patch_of_a_large_record_obeys),
           TEST(other_objects_bind_the_table), TEST(an_ingest_obeys),
           TEST(an_untyped_column_takes_no_boolean_or_object))
