@@ -229,6 +229,7 @@ struct kiln_sql {
     bool has_native_names;     /* a temporary or attached object may hide a table */
     bool has_attached;         /* a database has been attached */
     uint32_t view_hazards;     /* those that any view has had */
+    bool has_index_hints;      /* a statement or a view has had NOT INDEXED or INDEXED BY */
     bool has_outgrown_plans;   /* a table has far more rows than when a statement was compiled */
     bool may_add_types;        /* the text in hand may run after a write of the same statement */
     bool keeps_where;          /* of a client: the partitions correct that for widened columns */

@@ -116,6 +116,7 @@ struct sql_condition {
     bool guarded;       /* the value may be a text from a column with numeric affinity */
     bool casts;         /* the value may have an affinity, as in a CAST */
     bool misses_arrays; /* the column may have arrays, of which kiln sees only the first value */
+    bool passes_blobs;  /* it may be the upper bound of a pattern, which also matches blobs */
     uint8_t hint;       /* not 0: the equality stands for this hint of sql/read/sql_forms.h */
     uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
@@ -145,6 +146,8 @@ kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type
 kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                              const struct sql_condition *condition, sqlite3_value *value,
                              uint8_t *op_out, kiln_datum *datum_out);
+/* Does a cheap search show that no value passes the comparison?  False after an error. */
+bool sql_range_is_empty(const struct sql_table *table, int column, kiln_op op, kiln_datum bound);
 /* Sets the last three of SQL_VALUES values. */
 void sql_bounds_bind(kiln_datum *values);
 /* The statement that is being compiled; NULL if it is unknown. */
@@ -209,6 +212,7 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 
 enum {
     SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
+    SQL_PLAN_NOT_INDEXED = 1 << 18,
     SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
     SQL_PLAN_SORTS =
         2, /* the order needs a sort, which is done for a portion of the rows at a time */
@@ -232,6 +236,7 @@ struct sql_choice {
     uint32_t seek_count;            /* so many last conditions are a seek */
     uint32_t descending, null_high; /* a bit for each key of the order */
     uint32_t limit;                 /* a guess from the text, if SQLite offers none; 0: unknown */
+    kiln_index index;               /* of an INDEXED BY; 0: kiln chooses */
     struct sql_condition conditions[SQL_CONDITIONS_MAX];
     int order[SQL_ORDER_MAX];
 };

@@ -104,6 +104,8 @@ source_end(struct sql_parser *parser, struct sql_node *source, bool has_alias)
         if (!indexed->negated) {
             sql_parser_expect(parser, "BY");
             indexed->name = sql_parser_name(parser);
+        } else if (strncmp(indexed->span.text, SQL_INDEXED_BY, strlen(SQL_INDEXED_BY)) == 0) {
+            indexed->name = sql_token_at(indexed->span.text + strlen(SQL_INDEXED_BY));
         }
         sql_parser_add(parser, source, sql_parser_end(parser, indexed));
     }

@@ -10,6 +10,9 @@
 /* From the loosest operators to the tightest. */
 enum level { NONE, OR, AND, NOT, EQUAL, ORDER, BITS, SUM, PRODUCT, CONCATENATION, COLLATE, SIGN };
 
+/* From this version on, `x IN ((SELECT ...))` has all rows of the subquery, not only its first. */
+enum { SQLITE_IGNORES_PARENTHESES = 3041000 };
+
 static const char *const patterns[] = {"LIKE", "GLOB", "MATCH", "REGEXP", NULL};
 
 /* NOLINTBEGIN(misc-no-recursion): sql_parser_enter limits the depth */
@@ -327,6 +330,31 @@ is_read(struct sql_parser *parser, struct sql_node *node)
     return TREE_COMPARE;
 }
 
+/* What follows IN.  Parentheses that SQLite ignores become spaces in the tree's copy of the text,
+ * so that no correction can give them a meaning. */
+static struct sql_node *
+set_read(struct sql_parser *parser)
+{
+    if (sql_parser_at_query(parser))
+        return sql_parse_subquery(parser);
+    if (parser->at.text[0] != '(')
+        return sql_parser_end(parser, sql_parse_table(parser, true));
+    struct sql_node *row = sql_parse_row(parser), *inner = row->first;
+
+    if (row->count != 1 || parser->status != KILN_OK || !parser->tree->is_whole)
+        return row;
+    while (inner->kind == TREE_PARENS)
+        inner = inner->first;
+    if (inner->kind != TREE_QUERY || sqlite3_libversion_number() < SQLITE_IGNORES_PARENTHESES)
+        return row;
+    char *text = parser->tree->text;
+
+    memset(text + (row->span.text - text), ' ', (size_t)(inner->span.text - row->span.text));
+    memset(text + (inner->span.end - text), ' ', (size_t)(row->span.end - inner->span.end));
+    inner->parent = NULL;
+    return inner;
+}
+
 /* The rest of an operator of the level EQUAL whose first word is node->name. */
 static enum sql_kind
 test_read(struct sql_parser *parser, struct sql_node *node)
@@ -337,11 +365,7 @@ test_read(struct sql_parser *parser, struct sql_node *node)
     if (sql_token_is(node->name, "NOT"))
         node->name = sql_parser_advance(parser);
     if (sql_token_is(node->name, "IN")) {
-        sql_parser_add(parser, node,
-                       sql_parser_at_query(parser) ? sql_parse_subquery(parser)
-                       : parser->at.text[0] == '('
-                           ? sql_parse_row(parser)
-                           : sql_parser_end(parser, sql_parse_table(parser, true)));
+        sql_parser_add(parser, node, set_read(parser));
         return TREE_IN;
     }
     if (sql_token_is(node->name, "BETWEEN")) {

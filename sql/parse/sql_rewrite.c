@@ -7,7 +7,7 @@
  * - sqlite_master and SQLite's other built-in tables describe its own, empty database.  So the first
  *   is redirected, and the others are refused.
  * - The names of the rowid yield to declared columns (sql_rowids.h).
- * - SQLite refuses INDEXED BY.  It is removed if the index exists, because kiln chooses by itself.
+ * - SQLite refuses INDEXED BY.  If the index exists, it becomes SQL_INDEXED_BY.
  * - Some statements get a form that lets the tables read less (sql_tuning.c, sql_joins.h).
  * - Conditions that a partial index may serve get a spelling that SQLite offers (sql_partial.c).
  * - Comparisons with kiln's own types convert the other operand (sql_compare.c).
@@ -50,14 +50,19 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
     if (source->schema.size == 0 && sql->has_attached)
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));
+    sql->has_index_hints |= indexed != NULL;
     if (indexed == NULL || indexed->negated)
         return KILN_OK;
     (void)sql_token_name(indexed->name, other);
     kiln_status rc = sql_read(sql);
     rc = rc == KILN_OK ? sql_index_find(sql, other, &index) : rc;
-    if (rc == KILN_OK && index.index != 0 && index.container == source->table->container)
-        sql_edit_replace(edits, indexed->span, sqlite3_mprintf(" "));
-    return rc;
+    if (rc != KILN_OK || index.index == 0 || index.container != source->table->container)
+        return rc;
+    const bool ends_comment = strstr(other, "*/") != NULL;
+
+    sql_edit_replace(edits, indexed->span,
+                     sqlite3_mprintf(ends_comment ? " " : " " SQL_INDEXED_BY "\"%w\"*/", other));
+    return KILN_OK;
 }
 
 /* *text_out is NULL if nothing changes. */

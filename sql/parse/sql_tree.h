@@ -13,6 +13,10 @@
 
 enum { SQL_NESTING_MAX = 1000 }; /* of parentheses, CASE and prefixes; SQLite has the same limit */
 
+/* SQLite refuses INDEXED BY for a virtual table.  It gets this instead, with the index and the end of
+ * the comment. */
+#define SQL_INDEXED_BY "NOT INDEXED /*kiln$by "
+
 /* The comments list the children in order, with optional ones in brackets. */
 enum sql_kind {
     TREE_MISSING, /* in place of a value, in a tree that is not whole */
@@ -57,7 +61,7 @@ enum sql_kind {
     TREE_RESULT,  /* value; the name is the alias */
     TREE_FROM,    /* each SOURCE, with its ON or USING */
     TREE_SOURCE, /* [ROW, QUERY or FROM] [NAME of the alias] [INDEXED]; the qualifier is a schema */
-    TREE_INDEXED,
+    TREE_INDEXED,    /* the name is the index; `negated` if it is written as NOT INDEXED */
     TREE_ON,         /* value */
     TREE_USING,      /* NAME... */
     TREE_WHERE,      /* value */

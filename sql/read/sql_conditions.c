@@ -20,6 +20,7 @@
 #define DIGITS_END ":"
 
 enum { INTEGER_BYTES = 24 };
+enum { SEARCH_COST_MAX = 1000 }; /* in the unit of kiln_plan.cost; more means a scan */
 
 enum side {
     SAME,        /* the operand is comparable with the column's values */
@@ -409,6 +410,43 @@ may_find_array(const struct sql_condition *condition, sqlite3_value *operand)
     return code != SQLITE_DONE;
 }
 
+bool
+sql_range_is_empty(const struct sql_table *table, int column, kiln_op op, kiln_datum bound)
+{
+    kiln_sql *sql = table->sql;
+    const kiln_term term = {.op = op, .path = sql_path_of(table, column)};
+    const kiln_query_args args = {
+        .size = sizeof(args), .values = &bound, .value_count = 1, .limit = 1};
+    kiln_query_options options = sql_query_options(sql, table->container);
+    kiln_plan plan = {.size = sizeof(plan)};
+    kiln_query *query = NULL;
+    kiln_rows rows;
+    bool is_empty = false;
+    kiln_status rc;
+
+    options.flags = SQL_QUERY_FLAGS;
+    options.where = &term;
+    options.where_count = 1;
+    SQL_TRY(kiln_query_new(sql->txn, &options, &query));
+    SQL_TRY(kiln_query_plan(query, sql->txn, &args, &plan));
+    if ((plan.flags & KILN_PLAN_FULL_SCAN) != 0 || plan.cost > SEARCH_COST_MAX)
+        goto out;
+    SQL_TRY(kiln_query_start(query, sql->txn, &args));
+    is_empty = kiln_query_next(query, sql->txn, 1, &rows) == KILN_NOTFOUND;
+out:
+    kiln_query_free(query);
+    return is_empty;
+}
+
+/* Blobs sort after all texts.  A session over partitions holds only the rows that it has fetched. */
+static bool
+may_have_blobs(const struct sql_table *table, int column)
+{
+    const kiln_datum least = {.type = KILN_BYTES, .data = ""};
+
+    return table->sql->remote != NULL || !sql_range_is_empty(table, column, KILN_OP_GE, least);
+}
+
 kiln_status
 sql_operand_bind(const struct sql_binding *binding, const struct sql_table *table,
                  const struct sql_condition *condition, sqlite3_value *value, uint8_t *op_out,
@@ -420,7 +458,8 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     if (condition->hint != 0)
         return sql_forms_bind(binding, &table->columns[condition->column], condition, value, op_out,
                               datum_out);
-    if (condition->misses_arrays && value != NULL && may_find_array(condition, value)) {
+    if ((condition->misses_arrays && value != NULL && may_find_array(condition, value)) ||
+        (condition->passes_blobs && may_have_blobs(table, condition->column))) {
         *op_out = SQL_ALWAYS;
         *datum_out = (kiln_datum){0};
         return KILN_OK;

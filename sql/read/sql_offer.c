@@ -124,6 +124,7 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
         offer.literals[offer.choice.condition_count - 1 - i] = NULL;
     sql_offer_order_choose(&offer);
     SQL_TRY(sql_read(table->sql));
+    SQL_TRY(sql_offer_index_choose(&offer));
     planned_rows_note(table);
     rc = sql_offer_order_decide(&offer);
     /* The dictionary has changed, and xOpen will have the statement compiled again. */

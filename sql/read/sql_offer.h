@@ -52,6 +52,11 @@ kiln_status sql_offer_conditions(struct sql_offer *offer);
 /* Refuses a random operand that the text shows, and has xFilter look for any other. */
 kiln_status sql_offer_draws_check(struct sql_offer *offer);
 
+/* ---- sql_offer_index.c ----------------------------------------------------------------------- */
+
+/* Applies the statement's NOT INDEXED or INDEXED BY.  It needs the conditions, and a transaction. */
+kiln_status sql_offer_index_choose(struct sql_offer *offer);
+
 /* ---- sql_offer_order.c ----------------------------------------------------------------------- */
 
 /* Notes the LIMIT, and the order if kiln can compare its keys. */

@@ -125,6 +125,88 @@ constraint_fits(struct sql_offer *offer, int number, struct sql_condition *condi
             sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number), SQL_TIME_COLLATION) == 0);
 }
 
+/* Is `high` the first text after those that begin with `low`, by either collation of a pattern? */
+static bool
+bounds_prefix(const uint8_t *low, const uint8_t *high, int size)
+{
+    int last = size - 1;
+
+    while (last > 0 && low[last] == 0xbf && high[last] == 0x80) /* a carry in UTF-8 */
+        last--;
+    return sqlite3_strnicmp((const char *)low, (const char *)high, last) == 0 &&
+           (high[last] == low[last] + 1 || high[last] == (low[last] | 0x20) + 1);
+}
+
+static const uint8_t *
+bound_text(sqlite3_index_info *info, int number, int op, int *size_out)
+{
+    sqlite3_value *value;
+
+    if (info->aConstraint[number].op != op ||
+        sqlite3_vtab_rhs_value(info, number, &value) != SQLITE_OK ||
+        sqlite3_value_type(value) != SQLITE_TEXT)
+        return NULL;
+    *size_out = sqlite3_value_bytes(value);
+    return *size_out > 0 ? sqlite3_value_text(value) : NULL;
+}
+
+/*
+ * For `x GLOB 'ab*'`, and likewise for LIKE, SQLite also offers `x >= 'ab'` and `x < 'ac'`.  Only
+ * their values tell these from the statement's own conditions.  If the constraint is one of such a
+ * pair, this returns the prefix.
+ */
+static const char *
+pattern_prefix(sqlite3_index_info *info, int number)
+{
+    const bool is_upper = info->aConstraint[number].op == SQLITE_INDEX_CONSTRAINT_LT;
+
+    for (int other = 0; other < info->nConstraint; other++) {
+        int low_size = 0, high_size = 0;
+
+        if (info->aConstraint[other].iColumn != info->aConstraint[number].iColumn)
+            continue;
+        const uint8_t *low =
+            bound_text(info, is_upper ? other : number, SQLITE_INDEX_CONSTRAINT_GE, &low_size);
+        const uint8_t *high =
+            bound_text(info, is_upper ? number : other, SQLITE_INDEX_CONSTRAINT_LT, &high_size);
+
+        if (low != NULL && high != NULL && low_size == high_size &&
+            bounds_prefix(low, high, low_size))
+            return (const char *)low;
+    }
+    return NULL;
+}
+
+/* SQLite offers no bounds for a prefix that is a number, but forgets `1.0e+` and `Inf`. */
+static bool
+may_begin_real(const char *prefix)
+{
+    const char *digits = prefix + (prefix[0] == '-');
+    const size_t size = strspn(digits, "0123456789.");
+
+    return sqlite3_strnicmp(digits, "inf", (int)strlen(digits)) == 0 ||
+           (size > 0 && (digits[size] == 'e' || digits[size] == 'E'));
+}
+
+/* The bounds of a pattern hold only for texts.  False: kiln must ignore the constraint. */
+static bool
+pattern_bound_fits(const struct sql_offer *offer, int number, struct sql_condition *condition)
+{
+    const kiln_type type = sql_type_of(offer->table, condition->column);
+    const bool has_only_texts = type == KILN_TEXT || type == KILN_DATETIME;
+    const char *prefix =
+        condition->literal && !has_only_texts ? pattern_prefix(offer->info, number) : NULL;
+
+    if (prefix == NULL)
+        return true;
+    if (type != SQL_TEXTUAL && may_begin_real(prefix))
+        return false;
+    if (sqlite3_compileoption_used("LIKE_DOESNT_MATCH_BLOBS"))
+        return true;
+    condition->passes_blobs = condition->relation == SQLITE_INDEX_CONSTRAINT_LT;
+    return sql_type_has_texts(type);
+}
+
 /* A guess at the share of the rows that pass a constraint. */
 static double
 constraint_share(int op)
@@ -329,7 +411,7 @@ sql_offer_conditions(struct sql_offer *offer)
             *literal = NULL;
         condition->literal = *literal != NULL;
         const enum sql_drawing drawing =
-            constraint_fits(offer, i, condition)
+            constraint_fits(offer, i, condition) && pattern_bound_fits(offer, i, condition)
                 ? sql_varying_drawing(offer->table, condition, sqlite3_vtab_collation(info, i))
                 : SQL_DRAWS_EACH_ROW;
         const bool may_draw_once =
@@ -350,7 +432,7 @@ sql_offer_conditions(struct sql_offer *offer)
             !(condition->relation == SQLITE_INDEX_CONSTRAINT_NE && sql_type_has_texts(type)) &&
             (type != SQL_INFERRED || !sql_relation_has_value(condition->relation));
         condition->exact |= drawing == SQL_DRAWS_ONCE;
-        if (condition->collation != 0 || condition->misses_arrays)
+        if (condition->collation != 0 || condition->misses_arrays || condition->passes_blobs)
             condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
         kiln_sql *sql = offer->table->sql;
         const char *text = sql_text_compiled(sql);

@@ -84,6 +84,9 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
             order[i].path.collation = table->columns[choice->order[i]].transform;
     }
     options.flags = SQL_QUERY_FLAGS;
+    if ((choice->flags & SQL_PLAN_NOT_INDEXED) != 0)
+        options.flags |= KILN_QUERY_NO_INDEX;
+    options.index = choice->index;
     options.where = terms;
     options.columns = purpose == SQL_FOR_COUNT ? &count : plan->columns;
     options.column_count = purpose == SQL_FOR_COUNT ? 1 : plan->width;
@@ -213,7 +216,7 @@ kind_of(const struct sql_condition *condition)
     return (condition->exact ? 1u : 0) | (condition->folded ? 2u : 0) |
            (condition->literal ? 4u : 0) | (condition->guarded ? 8u : 0) |
            (condition->casts ? 16u : 0) | (condition->misses_arrays ? 32u : 0) |
-           condition->collation;
+           (condition->passes_blobs ? 64u : 0) | condition->collation;
 }
 
 static int
@@ -233,8 +236,8 @@ sql_choice_write(const struct sql_choice *choice, sqlite3_str *text)
                             relation_of(&choice->conditions[i]), kind_of(&choice->conditions[i]));
     for (uint32_t i = 0; i < choice->order_count; i++)
         sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
-    if (choice->outlined != 0)
-        sqlite3_str_appendf(text, " %llx", (unsigned long long)choice->outlined);
+    if (choice->outlined != 0 || choice->index != 0)
+        sqlite3_str_appendf(text, " %llx %x", (unsigned long long)choice->outlined, choice->index);
     sqlite3_str_appendall(text, "]");
 }
 
@@ -273,10 +276,12 @@ choice_read(kiln_sql *sql, char *at, struct sql_choice *choice)
         choice->conditions[i].guarded = (kind & 8) != 0;
         choice->conditions[i].casts = (kind & 16) != 0;
         choice->conditions[i].misses_arrays = (kind & 32) != 0;
+        choice->conditions[i].passes_blobs = (kind & 64) != 0;
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
         choice->order[i] = (int)number_read(&at) - 1;
     choice->outlined = *at == ' ' ? number_read(&at) : 0;
+    choice->index = *at == ' ' ? (kiln_index)number_read(&at) : 0;
     return KILN_OK;
 }
 

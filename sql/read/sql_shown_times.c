@@ -2,8 +2,6 @@
 /* sql/read/sql_shown_times.c -- see sql/read/sql_shown_times.h. */
 #include "sql/read/sql_shown_times.h"
 
-enum { SEARCH_COST_MAX = 1000 }; /* in the unit of kiln_plan.cost; more means a scan */
-
 kiln_status
 sql_shown_range_bind(const struct sql_table *table, const struct sql_condition *condition,
                      sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out)
@@ -32,41 +30,14 @@ sql_shown_range_bind(const struct sql_table *table, const struct sql_condition *
     return KILN_OK;
 }
 
-/* Does a cheap search show that no instant passes the comparison?  False after an error. */
-static bool
-range_is_empty(const struct sql_table *table, int column, kiln_op op, int64_t time)
-{
-    kiln_sql *sql = table->sql;
-    const kiln_term term = {.op = op, .path = sql_path_of(table, column)};
-    const kiln_datum bound = {.type = KILN_DATETIME, .integer = time};
-    const kiln_query_args args = {
-        .size = sizeof(args), .values = &bound, .value_count = 1, .limit = 1};
-    kiln_query_options options = sql_query_options(sql, table->container);
-    kiln_plan plan = {.size = sizeof(plan)};
-    kiln_query *query = NULL;
-    kiln_rows rows;
-    bool is_empty = false;
-    kiln_status rc;
-
-    options.flags = SQL_QUERY_FLAGS;
-    options.where = &term;
-    options.where_count = 1;
-    SQL_TRY(kiln_query_new(sql->txn, &options, &query));
-    SQL_TRY(kiln_query_plan(query, sql->txn, &args, &plan));
-    if ((plan.flags & KILN_PLAN_FULL_SCAN) != 0 || plan.cost > SEARCH_COST_MAX)
-        goto out;
-    SQL_TRY(kiln_query_start(query, sql->txn, &args));
-    is_empty = kiln_query_next(query, sql->txn, 1, &rows) == KILN_NOTFOUND;
-out:
-    kiln_query_free(query);
-    return is_empty;
-}
-
 static bool
 lacks_far_times(const struct sql_table *table, int column)
 {
-    return range_is_empty(table, column, KILN_OP_LT, SQL_TIME_FIRST) &&
-           range_is_empty(table, column, KILN_OP_GE, SQL_TIME_END);
+    const kiln_datum first = {.type = KILN_DATETIME, .integer = SQL_TIME_FIRST};
+    const kiln_datum end = {.type = KILN_DATETIME, .integer = SQL_TIME_END};
+
+    return sql_range_is_empty(table, column, KILN_OP_LT, first) &&
+           sql_range_is_empty(table, column, KILN_OP_GE, end);
 }
 
 bool

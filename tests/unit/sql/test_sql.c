@@ -121,6 +121,7 @@ scripts_give_their_results(void)
     scripts_run("own_database.txt", 25);
     scripts_run("schemas.txt", 70);
     scripts_run("writes.txt", 40);
+    scripts_run("versions.txt", 20);
 }
 
 static kiln_sql_statement *
