@@ -57,9 +57,7 @@ PYTHON_ROWS = {
     "key-get": "random gets, one by one", "key-get-batch": "random gets with `get_many`"}
 CORES_ROWS = {
     "compress": "`gigatest`, compressed", "text": "`gigatest`, with text fields",
-    "durable": "`gigatest`, durable commits", "os": "`gigatest`, no syncs",
-    "random": "`gigatest`, no syncs, random order", "index-random": "an index build, random order",
-    "csv": "a CSV file", "parquet": "a Parquet file"}
+    "durable": "`gigatest`, durable commits", "index-random": "an index build, random order"}
 
 
 def settled_load(workload: str) -> Rows:
@@ -172,11 +170,10 @@ SECTIONS = {
                                {GIGATEST_HEAD: {"random order": gigatest(random=True)}}),
     "cores": Section(
         ["tests/bench/load/coresbench.py " + " ".join(CORES_ROWS)],
-        {"|records|cores busy|records/s|0.3.0: records/s|relative": {
-            title: line(rf"{name} # #/s on # cores, earlier #/s",
-                        lambda count, own, cores, earlier: [
-                            short(count), f"{cores:.2f}", *rates(own, earlier)])
-            for name, title in CORES_ROWS.items()}}, rounds=3, programs="load/loadbench_data"),
+        {"|records|cores busy|records/s": {
+            title: line(rf"{name} # #/s on # cores",
+                        lambda count, rate, cores: [short(count), f"{cores:.2f}", short(rate)])
+            for name, title in CORES_ROWS.items()}}, rounds=3),
     "files": Section(
         ["tests/bench/usable/usable_load.py"],
         {"10 million rows|`kiln record load`|`.import` of CSV in `sqlite3`|lead": {

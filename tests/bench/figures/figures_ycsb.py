@@ -11,7 +11,7 @@ from figures_suites import Tables
 PARTS = {
     "sync": "A:100:1 A:100:8 B:1024:2 E:1024:1 load:1024:8",
     "nosync": "A:100:1 A:100:2 C:100:8 A:1024:8 B:1024:2 E:1024:1 load:100:1 A:4096:2",
-    "beyond": "C:100:8 A:100:1 E:1024:1 A:1024:2",
+    "beyond": "E:1024:1",
     "plain": "A:8192:1"}
 SIZES = {"100": "100 bytes", "1024": "1 KiB", "4096": "4 KiB", "8192": "8 KiB"}
 

@@ -32,7 +32,7 @@ static const struct part {
     {"sync", "A:100:1,A:100:8,B:1K:2,E:1K:1,load:1K:8", .durability = PEER_FULL},
     {"nosync", "A:100:1,A:100:2,C:100:8,A:1K:8,B:1K:2,E:1K:1,load:100:1,A:4K:2",
      .durability = PEER_OS},
-    {"beyond", "C:100:8,A:100:1,E:1K:1,A:1K:2", PEER_OS, .beyond = true},
+    {"beyond", "E:1K:1", PEER_OS, .beyond = true},
     {"plain", "A:8K:1", PEER_OS, .plain = true},
     {"skewed",
      "C:100:8,C:100:1,B:100:8,B:100:1,A:100:8,A:100:1,C:1K:8,C:1K:1,B:1K:8,B:1K:1,A:1K:8,A:1K:1",
