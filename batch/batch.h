@@ -52,6 +52,7 @@ void batch_scratch_release(struct batch_scratch *scratch);
 struct batch_session {
     struct kiln_sql *sql;     /* the session's connection */
     struct kiln_temp *upload; /* the pieces of a large value; may be NULL */
+    bool checks_rows;         /* a ROWS has had BATCH_LOAD_CHECKS */
 };
 
 struct batch_step;

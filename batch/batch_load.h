@@ -25,6 +25,7 @@ enum batch_entry_kind {
     BATCH_ENTRY_GIVEN = 'G',   /* `lenient` of sql_load.h; the fields (4 each) of the next rows */
     BATCH_ENTRY_FILE = 'P',    /* 0; the name of the next records' file */
     BATCH_ENTRY_LINE = 'N',    /* the next record's line, from which later ones count; its unit */
+    BATCH_ENTRY_LABEL = 'L',   /* 0; what the reply returns if the next record is refused */
     BATCH_ENTRY_BODY = 'B',    /* an id, or 0; a stored body without marks or boxes */
     BATCH_ENTRY_ITEMS = 'I',   /* an id, or 0; items, as SQLREAD returns them */
     BATCH_ENTRY_KEY = 'K',     /* its line; a key */
@@ -46,12 +47,27 @@ enum { /* the flags of ROWS and PAIRS, as a decimal number */
        BATCH_LOAD_REPLACES = 1,
        BATCH_LOAD_INSERTS = 2, /* a stored pair is an error even if it has the same value */
        BATCH_LOAD_CREATES = 4, /* the collection */
-       BATCH_LOAD_FLAGS = 7,
+       BATCH_LOAD_CHECKS =
+           8, /* the rest of the transaction checks unique indexes for each record */
+       BATCH_LOAD_FLAGS = 15,
 };
 
 /* The error of a ROWS whose records are for a type that another writer has changed.  It is not
  * FTK_CONFLICT, which in a load's transaction means only that a condition on a key has failed. */
 #define BATCH_LOAD_RETYPED FTK_FOREIGN
+
+/* Whether storing a record has failed because of that record. */
+static inline bool
+batch_load_is_refusal(ftk_status status)
+{
+    switch (status) {
+    case FTK_CONSTRAINT:
+    case FTK_EXISTS:
+    case FTK_INVALID:
+    case FTK_TOOBIG: return true;
+    default: return false;
+    }
+}
 
 struct batch_entry {
     enum batch_entry_kind kind;

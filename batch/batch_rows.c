@@ -38,6 +38,10 @@ struct rows {
     /* The place of the next record, for messages. */
     struct ftk_span file, unit;
     uint64_t line;
+
+    struct ftk_span label;     /* of the next record; empty: its refusal is an error */
+    struct ftk_buffer refused; /* the elements of the reply */
+    uint64_t refused_count;
 };
 
 void
@@ -273,6 +277,17 @@ out:
     return rc;
 }
 
+static void
+refusal_add(struct rows *rows, const struct ftk_error *cause)
+{
+    const struct resp_out out = {&rows->refused, rows->step->out.resp3};
+
+    resp_bulk(out, rows->label.bytes, rows->label.size);
+    resp_integer(out, cause->status);
+    resp_text(out, cause->text);
+    rows->refused_count += 3;
+}
+
 static ftk_status
 record_store(struct rows *rows, struct batch_entry entry)
 {
@@ -283,20 +298,29 @@ record_store(struct rows *rows, struct batch_entry entry)
     ftk_status rc;
 
     FTK_TRY(record_decode(rows, entry));
+    if (rows->table == NULL && (rows->label.size > 0 || step->batch->session->checks_rows))
+        FTK_TRY(kiln_record_check_unique(step->txn, step->container, rows->replaces ? id : 0,
+                                         record, &(uint64_t){0}));
     if (rows->table != NULL)
         rc = sql_checked(rows, rows->calls->row(rows->table, record, &id, rows->replaces));
     else if (id == 0 || !rows->replaces)
         rc = kiln_record_add(step->txn, step->container, record, &id);
     else
         rc = kiln_record_upsert(step->txn, step->container, id, record, NULL);
-    if (id != 0)
+    if (rc == FTK_OK && id != 0)
         rows->id_stored = id;
 out:
+    if (rc != FTK_OK)
+        ftk_error_copy(&cause, rc);
+    if (rows->label.size > 0 && batch_load_is_refusal(rc)) {
+        refusal_add(rows, &cause);
+        rc = FTK_OK;
+    }
     if (rc == FTK_OK) {
+        rows->label.size = 0;
         rows->line++;
         return rc;
     }
-    ftk_error_copy(&cause, rc);
     return FTK_FAIL(rc, "%.*s%s%.*s %" PRIu64 ": %s", (int)rows->file.size, rows->file.bytes,
                     rows->file.size > 0 ? ": " : "", (int)rows->unit.size, rows->unit.bytes,
                     rows->line, cause.text);
@@ -320,6 +344,11 @@ entry_take(struct rows *rows, struct batch_entry entry)
         if (rows->file.size > FILE_BYTES_MAX) /* its end tells more */
             rows->file = (struct ftk_span){rows->file.bytes + rows->file.size - FILE_BYTES_MAX,
                                            FILE_BYTES_MAX};
+        return rc;
+    case BATCH_ENTRY_LABEL:
+        rows->label = entry.string;
+        if (rows->table != NULL)
+            rows->calls->isolate(rows->table);
         return rc;
     case BATCH_ENTRY_LINE:
         rows->line = entry.number;
@@ -364,6 +393,7 @@ batch__rows_run(struct batch_step *step)
     FTK_TRY(batch__load_flags(step, &flags));
     FTK_TRY(batch__load_entries(step, step->arguments[ENTRIES], &uploaded, &entries.left));
     rows.replaces = (flags & BATCH_LOAD_REPLACES) != 0;
+    step->batch->session->checks_rows |= (flags & BATCH_LOAD_CHECKS) != 0;
     FTK_TRY(table_open(&rows));
     for (uint64_t count = 1; entries.left.size > 0; count++) {
         if (count % CHECK_STRIDE == 0)
@@ -376,5 +406,10 @@ out:
     ftk_buffer_release(&uploaded);
     ftk_buffer_release(&rows.numbers);
     ftk_buffer_release(&rows.types);
-    return batch__ok_reply(step, rc);
+    if (rc == FTK_OK && rows.refused_count > 0)
+        rc = batch__list_reply(step, rc, &rows.refused, rows.refused_count);
+    else
+        rc = batch__ok_reply(step, rc);
+    ftk_buffer_release(&rows.refused);
+    return rc;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/load.c -- see load.h.  It has the order of a load's steps. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "ftk/mem.h"
@@ -30,9 +31,14 @@ load_run(const struct load_request *request, struct load_sink *sink, struct load
         ftk_buffer_printf(&load->failure, "%s", ftk_error_last()->text);
     FTK_TRY(rc);
     FTK_TRY(load__resume(load));
+    rc = load__rejects_open(load);
+    if (rc != FTK_OK)
+        ftk_buffer_printf(&load->failure, "%s", ftk_error_last()->text);
+    FTK_TRY(rc);
     FTK_TRY(load__survey(load));
     FTK_TRY(load__store(load));
     load_sink_abort(sink);
+    rc = load__rejects_finish(load);
 out:
     return rc;
 }
@@ -43,6 +49,7 @@ load_close(struct load *load)
     if (load == NULL)
         return;
     load__reader_close(load);
+    load__rejects_close(load);
     for (size_t i = 0; i < load->file_count; i++) {
         free(load->files[i].path);
         free(load->files[i].real);
@@ -54,6 +61,7 @@ load_close(struct load *load)
     ftk_buffer_release(&load->report);
     ftk_buffer_release(&load->notes);
     ftk_buffer_release(&load->failure);
+    ftk_buffer_release(&load->stretches);
     json_decref(load->report_json);
     load_gain_release(&load->gain);
     ftk_free(load);
@@ -62,7 +70,7 @@ load_close(struct load *load)
 uint64_t
 load_count(const struct load *load)
 {
-    return load->request.is_dry_run ? load->done : load->committed;
+    return (load->request.is_dry_run ? load->done : load->committed) - load_rejected(load).added;
 }
 
 static bool
@@ -105,36 +113,83 @@ remedy(const struct load *load, ftk_status status, uint64_t committed)
     if (load_sink_has_failed(load->sink) && load->batch != 0)
         return "; some partitions are ahead, so keep the files as they are, remove the cause from "
                "the database, and repeat the command";
-    if (load->options.several && load->file != NULL)
+    if (load->options.several && load->file != NULL && !load->blames_no_file)
         return "; to continue, correct the file or leave it out, and repeat the command";
     return "; to continue, correct the input and repeat the command";
 }
 
-struct load_failure
-load_fail(struct load *load, ftk_status status)
+static const char *
+blamed_path(const struct load *load, const char *database)
 {
-    struct load_failure failure = {.advice = "", .remedy = ""};
-    const struct load_file *file;
-
-    if (load == NULL)
-        return failure;
-    file = load->options.several ? load->file : load->files;
+    const struct load_file *file = load->options.several ? load->file : load->files;
     /* Partitions report an error while the loader is ahead, possibly in a later file. */
-    if (load->options.several && load->sink->stores_early && load_sink_has_failed(load->sink))
-        file = NULL;
-    failure.path = file != NULL ? file->path : NULL;
-    failure.committed = load->committed;
-    failure.whole = load->failure.size > 0 ? (const char *)load->failure.bytes : NULL;
-    failure.advice = advice(load, status);
+    const bool is_late = load->sink->stores_early && load_sink_has_failed(load->sink);
+
+    if (load->options.several && (is_late || load->blames_no_file))
+        return database;
+    return file != NULL && file->path != NULL ? file->path : database;
+}
+
+static void
+rejects_describe(const struct load *load, struct ftk_buffer *message)
+{
+    const struct load_rejected rejected = load_rejected(load);
+
+    if (rejected.is_over_limit)
+        ftk_buffer_printf(message, "; more than %" PRIu64 " rows are refused (--max-rejects)",
+                          load->request.rejects_max);
+    if (rejected.count > 0 && !load->request.is_dry_run)
+        ftk_buffer_printf(message, "; %s.part lists %" PRIu64 " refused rows so far",
+                          load->request.rejects, rejected.count);
+}
+
+static struct load_failure
+failure_settle(struct load *load, ftk_status status)
+{
+    struct load_failure failure = {.committed = load->committed};
+
     failure.open = load_sink_settle(load->sink, &failure.committed);
     failure.committed += load->earlier;
     if (load->sink->retyped.size > 0 && load->sink->count > 0)
         load__note(load, "the stored values of%s stay converted to this load's types",
                    (const char *)load->sink->retyped.bytes);
-    if (load->resumable && load->sink->db != NULL && is_bad_input(status) && failure.whole == NULL)
+    const bool has_stopped = is_bad_input(status) && load->failure.size == 0;
+    const struct load_rejected rejected = load_rejected(load);
+    /* Partitions commit rows before the mark that counts them. */
+    const uint64_t refused =
+        load->rejected_earlier + (load->sink->stores_early ? rejected.added : rejected.committed);
+
+    if (load->resumable && load->sink->db != NULL && has_stopped)
         load__stop_record(load);
     if (failure.committed == 0 && may_undo(status))
         load_sink_undo(load->sink);
-    failure.remedy = remedy(load, status, failure.committed);
+    failure.committed -= refused < failure.committed ? refused : failure.committed;
+    return failure;
+}
+
+struct load_failure
+load_fail(struct load *load, ftk_status status, const char *database, struct ftk_buffer *message)
+{
+    struct ftk_error error;
+
+    ftk_error_copy(&error, status);
+    if (load == NULL) {
+        ftk_buffer_printf(message, "%s: %s (%s)", database, error.text, kiln_status_name(status));
+        return (struct load_failure){0};
+    }
+    const char *path = blamed_path(load, database), *first_advice = advice(load, status);
+    const struct load_failure failure = failure_settle(load, status);
+
+    if (load->failure.size > 0) {
+        ftk_buffer_printf(message, "%s", (const char *)load->failure.bytes);
+        return failure;
+    }
+    ftk_buffer_printf(message, "%s: %" PRIu64 " records are committed", path, failure.committed);
+    if (failure.open > 0)
+        ftk_buffer_printf(message, ", and any of the next %" PRIu64 " may be", failure.open);
+    ftk_buffer_printf(message, ": %s%s", error.text, first_advice);
+    rejects_describe(load, message);
+    ftk_buffer_printf(message, "%s (%s)", remedy(load, status, failure.committed),
+                      kiln_status_name(status));
     return failure;
 }

@@ -41,6 +41,7 @@ frame_load(kiln_client *client, const kiln_client_call *options, kiln_client_loa
                              .is_atomic = true,
                              .target.is_strict = true};
     struct load *load = NULL;
+    struct ftk_buffer message = {0};
     struct ftk_error error;
     ftk_status rc = FTK_OK;
 
@@ -52,13 +53,15 @@ frame_load(kiln_client *client, const kiln_client_call *options, kiln_client_loa
         rc = load_run(&request, &sink, &load);
     if (rc != FTK_OK)
         ftk_error_copy(&error, rc);
-    const struct load_failure failure =
-        rc == FTK_OK ? (struct load_failure){.committed = load_count(load)} : load_fail(load, rc);
+    const struct load_failure failure = rc == FTK_OK
+                                            ? (struct load_failure){.committed = load_count(load)}
+                                            : load_fail(load, rc, "", &message);
 
     loading->committed = failure.committed;
     loading->open = failure.open;
-    load_close(load);
     load_sink_release(&sink);
+    load_close(load);
+    ftk_buffer_release(&message);
     if (rc != FTK_OK)
         ftk_error_set(&error);
     return rc;

@@ -183,7 +183,7 @@ load__extent_check(struct load *load, const struct load_file *file, uint64_t mar
         *deleted_out =
             known && !witnessed && left.count == 0 && (dense || now.count == extent.before.count);
         *deleted_out |= doubt && is_repeatable && file->mark.position.rows > 0;
-        if (is_intact && now.count < extent.after.count)
+        if (is_intact && now.count < extent.after.count && load->request.rejects == NULL)
             load__note(load,
                        "the container's count is %" PRIu64 " lower than the unfinished load "
                        "expects; a deleted record is not stored again",

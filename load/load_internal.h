@@ -24,6 +24,8 @@ struct load_file {
     bool verifies;   /* the stored records must first be compared with the file's */
     bool may_differ; /* if they differ, it is another file, and is loaded from its start */
 
+    bool has_pending_rejects; /* load_rejects.c */
+
     bool unsaved; /* the database lacks its survey, which may be pending */
     /* Of the survey, while it is unsaved or the file is open. */
     struct ftk_buffer columns, memo;
@@ -84,6 +86,12 @@ struct load {
     uint64_t earlier;         /* records of these files that earlier runs have committed */
     uint64_t batch, batch_ns; /* the size of the open batch (0: no limit), and when it began */
 
+    /* With --rejects, those three count refused rows too. */
+    struct load_rejects *rejects; /* NULL without it */
+    uint64_t rejected_earlier;
+    struct ftk_buffer stretches; /* of the transaction (load_blame.c) */
+    bool blames_no_file;         /* the error may concern any file of the transaction */
+
     struct load_meter meter;
     struct ftk_buffer report, notes; /* lines of text */
     struct ftk_buffer failure;       /* if it is not empty, all that is to be said of the error */
@@ -98,6 +106,12 @@ static inline const char *
 load__container_name(const struct load *load)
 {
     return load->sink->name;
+}
+
+static inline const char *
+load__file_name(const struct load_file *file)
+{
+    return file->path != NULL ? file->path : "-";
 }
 
 static inline bool
@@ -210,6 +224,33 @@ ftk_status load__place_witnesses(const struct load *load, const struct load_key 
 ftk_status load__place_move(const struct load *load, const struct load_key *from,
                             const struct load_key *to);
 
+/* ---- refused rows (load_rejects.c) ---- */
+
+/* Without --rejects, these six do nothing.  The first needs the files' marks. */
+ftk_status load__rejects_open(struct load *load);
+/* Before the open file's next row.  `is_same`: an earlier run has read the same rows. */
+ftk_status load__rejects_file_begin(struct load *load, bool is_same);
+/* Before each commit, after it, and after the last. */
+ftk_status load__rejects_prepare(struct load *load);
+void load__rejects_commit(struct load *load);
+ftk_status load__rejects_finish(struct load *load);
+void load__rejects_close(struct load *load);
+
+/* These concern the reader's last row.  `record` is NULL if the reader has refused it. */
+bool load__rejects_has_row(struct load *load); /* an earlier run has listed it */
+ftk_status load__rejects_label(struct load *load, const kiln_record *record, uint64_t id);
+/* List it with the last error.  Above the limit it returns that error instead. */
+ftk_status load__rejects_add(struct load *load, const kiln_record *record, uint64_t id,
+                             ftk_status status);
+
+/* ---- duplicates (load_blame.c) ---- */
+
+/* Call them around the rows of one file in one transaction. */
+ftk_status load__stretch_begin(struct load *load);
+void load__stretch_end(struct load *load);
+/* Before a commit.  After FTK_EXISTS, load->file has the duplicate, and no reader is open. */
+ftk_status load__duplicates_check(struct load *load);
+
 /* ---- transactions and records (load_store.c) ---- */
 
 ftk_status load__begin(struct load *load);
@@ -222,6 +263,7 @@ ftk_status load__store(struct load *load);
 void load__meter_begin(struct load *load, bool storing);
 /* For load_input_options.progress. */
 ftk_status load__meter_show(void *context, uint64_t done, uint64_t total);
+ftk_status load__progress_report(const struct load *load); /* to request.advanced */
 /* Count a file as through. */
 void load__meter_pass(struct load *load, const struct load_file *file);
 void load__meter_end(struct load *load);

@@ -43,6 +43,25 @@ load__meter_begin(struct load *load, bool storing)
     meter->start_bytes = meter->bytes_done = meter->bytes_before;
 }
 
+static uint64_t
+records_count(const struct load *load)
+{
+    return load->earlier + load->done - load->rejected_earlier - load_rejected(load).added;
+}
+
+ftk_status
+load__progress_report(const struct load *load)
+{
+    const struct load_meter *meter = &load->meter;
+
+    if (load->request.advanced == NULL)
+        return FTK_OK;
+    const struct load_progress progress = {meter->storing, meter->bytes_done, meter->bytes_total,
+                                           records_count(load)};
+
+    return load->request.advanced(load->request.context, &progress);
+}
+
 /* The line is written when the percentage grows, and on a terminal every second. */
 static void
 meter_print(struct load *load, bool forced)
@@ -62,7 +81,7 @@ meter_print(struct load *load, bool forced)
     if (load->options.several)
         fprintf(load->request.messages, ", %zu of %zu files", meter->files_done, load->file_count);
     if (meter->storing)
-        fprintf(load->request.messages, ", %" PRIu64 " records", load->earlier + load->done);
+        fprintf(load->request.messages, ", %" PRIu64 " records", records_count(load));
     if (done > meter->start_bytes || percent == 100)
         fprintf(load->request.messages, ", %8s left",
                 ftk_seconds_text(text, percent == 100 ? 0
@@ -93,7 +112,9 @@ load__meter_show(void *context, uint64_t done, uint64_t total)
         meter->percent = 0;
         fprintf(load->request.messages, "\r%" PRIu64 " records", load->done);
     }
-    return load_interrupt_status();
+    const ftk_status rc = load__progress_report(load);
+
+    return rc == FTK_OK ? load_interrupt_status() : rc;
 }
 
 void
@@ -268,7 +289,9 @@ load_report_json(struct load *load)
     load->report_json = NULL;
     if (load->options.several)
         ftk_json_set(&report, "files", ftk_json_count(load->file_count));
-    ftk_json_set(&report, "count", ftk_json_count(load->done));
+    ftk_json_set(&report, "count", ftk_json_count(load_count(load)));
+    if (load->rejects != NULL)
+        ftk_json_set(&report, "rejected", ftk_json_count(load_rejected(load).count));
     return report;
 }
 
@@ -276,12 +299,18 @@ void
 load_notes_show(struct load *load)
 {
     const double factor = load_gain_estimate(&load->gain);
+    const uint64_t rejected = load_rejected(load).count;
 
     if (load->notes.size > 0)
         fwrite(load->notes.bytes, 1, load->notes.size, load->request.messages);
     if (load->note_count > NOTES_MAX)
         load__note(load, "%zu more notes are left out; --dry-run shows those of one file",
                    load->note_count - NOTES_MAX);
+    if (rejected > 0 && load->request.is_dry_run)
+        load__note(load, "rows that cannot be read: %" PRIu64, rejected);
+    else if (rejected > 0)
+        load__note(load, "refused rows: %" PRIu64 "; correct them in %s, and load that file",
+                   rejected, load->request.rejects);
     if (factor >= GAIN_WORTH_A_NOTE)
         load__note(load, "compression would shrink these records about %.1f times; %s", factor,
                    load->request.is_dry_run ? "add --compress" : "see kiln help compress");

@@ -63,6 +63,19 @@ load__place_witnesses(const struct load *load, const struct load_key *key,
     return load_sink_witnesses(load->sink, key_write(load, key, &stored), witnesses_out);
 }
 
+/* Only the rounds of a file can isolate a bad row, so a pipe gets a key that no other load has. */
+static ftk_status
+pipe_place(const struct load *load)
+{
+    struct load_stored_key stored;
+    struct load_key key = {{0}};
+
+    ftk_put_le64(key.bytes, load->id);
+    return load_sink_place(load->sink,
+                           &(struct load_place){.key = key_write(load, &key, &stored),
+                                                .identity = {key.bytes, sizeof(key.bytes)}});
+}
+
 ftk_status
 load__place_begin(const struct load *load)
 {
@@ -72,8 +85,10 @@ load__place_begin(const struct load *load)
     uint64_t checksum = 0;
     ftk_status rc;
 
-    if (load->sink->cluster == NULL || (stores_early && !load->resumable))
+    if (load->sink->cluster == NULL || load->request.is_dry_run)
         return FTK_OK;
+    if (stores_early && !load->resumable)
+        return load->rejects != NULL ? pipe_place(load) : FTK_OK;
     if (load->request.restarts) /* a single file may have had no mark */
         FTK_TRY(load__place_move(load, &load->file->key, NULL));
     if (stores_early)

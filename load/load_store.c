@@ -2,6 +2,7 @@
 /* load/load_store.c -- from the readers into the container, in batches with their marks. */
 #include <inttypes.h>
 
+#include "batch/batch_load.h"
 #include "engine/records/store/records_block.h"
 #include "engine/records/store/records_loader.h"
 #include "engine/txn/txn_spill.h"
@@ -27,14 +28,22 @@ load__begin(struct load *load)
 ftk_status
 load__commit(struct load *load)
 {
-    const ftk_status rc = load_sink_commit(load->sink, load->done);
+    ftk_status rc = load__duplicates_check(load);
 
+    if (rc == FTK_OK)
+        rc = load__rejects_prepare(load);
+    if (rc != FTK_OK)
+        return rc;
+    rc = load_sink_commit(load->sink, load->done);
+    load->blames_no_file |= rc != FTK_OK && load->done > load->committed;
     if (rc == FTK_FAILED && load->done > load->committed)
         return load_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
                              load->done - load->committed);
-    if (rc == FTK_OK)
-        load->committed = load->done;
-    return rc;
+    if (rc != FTK_OK)
+        return rc;
+    load->committed = load->done;
+    load__rejects_commit(load);
+    return FTK_OK;
 }
 
 /* Write the position in the open file into its mark. */
@@ -103,6 +112,7 @@ batch_commit(struct load *load)
                                   &(kiln_column_visitor){.each = type_note, .context = &types}));
     if (load->resumable)
         FTK_TRY(mark_advance(load, false, load->position.rows > 0));
+    load__stretch_end(load);
     FTK_TRY(load__commit(load));
     load->unfinished = load->file;
     if (load->request.batch == 0 && load->batch < BATCH_MAX)
@@ -111,7 +121,8 @@ batch_commit(struct load *load)
     FTK_TRY(load__begin(load));
     if (load->resumable)
         FTK_TRY(load__mark_check(load, load->file, &tail));
-    rc = types_follow(load, &types);
+    FTK_TRY(types_follow(load, &types));
+    rc = load__stretch_begin(load);
 out:
     ftk_buffer_release(&types);
     return rc;
@@ -150,10 +161,24 @@ record_next(struct load *load, const kiln_record **record_out, uint64_t *id_out)
     return FTK_OK;
 }
 
+/* Whether record_next has failed for one row, after which the reader can continue.  That row is
+ * then counted. */
+static bool
+bad_row_count(struct load *load)
+{
+    const bool has_bad_row = load->sink->target.has_bad_row;
+
+    load->sink->target.has_bad_row = false;
+    load->position.rows += has_bad_row;
+    return has_bad_row;
+}
+
 /* Does the loader do nothing with the next records but add them to a container? */
 static bool
 takes_blocks(const struct load *load)
 {
+    if (load->sink->checks_unique)
+        return false;
     return load->sink->cluster == NULL && !load->sink->target.is_table &&
            (load->batch == 0 || load->batch >= BLOCKS_BATCH_MIN) &&
            (load->file->mark.flags & LOAD_MARK_NAMED) == 0 &&
@@ -206,7 +231,7 @@ records_drain(struct load *load, ftk_status status)
 
     if (rewind.count > 0) {
         load->position.rows -= rewind.count;
-        load->extent.after.count -= rewind.count;
+        load->extent.after.count -= rewind.count - rewind.passed;
         load->digest = rewind.digest;
     }
     if (rc != FTK_OK)
@@ -215,21 +240,64 @@ records_drain(struct load *load, ftk_status status)
     return status;
 }
 
+/* The last row is not stored.  Its error ends the load. */
+static ftk_status
+row_blame(struct load *load, ftk_status status, uint64_t digest)
+{
+    const char *unit;
+
+    if (load_sink_has_failed(load->sink))
+        return status;
+    load->position.rows--;
+    load->digest = digest;
+    const uint64_t line = load->source->place(load->reader, &unit);
+
+    return load_error_at(status, "%s %" PRIu64, unit, line);
+}
+
+/* As record_store, with --rejects.  `status` is the reader's for the row.  *count_out is 0 if the
+ * row is refused. */
+static ftk_status
+row_try(struct load *load, ftk_status status, const kiln_record *record, uint64_t id,
+        uint64_t digest, uint64_t *count_out)
+{
+    struct load_sink *sink = load->sink;
+    ftk_status rc = FTK_OK;
+
+    *count_out = 0;
+    if (load__rejects_has_row(load))
+        return load_sink_pass(sink);
+    if (status == FTK_OK) {
+        if (sink->cluster != NULL)
+            FTK_TRY(load__rejects_label(load, record, id));
+        status = record_store(load, record, id, digest, count_out);
+        if (!batch_load_is_refusal(status) || !load_sink_can_pass(sink))
+            return status;
+        *count_out = 0;
+    }
+    FTK_TRY(load__rejects_add(load, record, id, status));
+    if (!load->request.is_dry_run)
+        rc = load_sink_pass(sink);
+out:
+    return rc;
+}
+
 static ftk_status
 records_store(struct load *load)
 {
     const kiln_record *record;
-    const char *unit;
     uint64_t id, count, digest = load->digest; /* before the record in hand */
     bool has_asked = false;                    /* for blocks */
     ftk_status rc;
 
-    for (; (rc = record_next(load, &record, &id)) == FTK_OK && record != NULL;
-         digest = load->digest) {
+    for (;; digest = load->digest) {
+        rc = record_next(load, &record, &id);
+        if (FTK_UNLIKELY(rc != FTK_OK || record == NULL) && !bad_row_count(load))
+            break;
         load->done++;
-        if (load->may_suggest)
+        if (load->may_suggest && record != NULL)
             load_gain_add(&load->gain, record);
-        if (load->request.is_dry_run)
+        if (load->request.is_dry_run && record != NULL)
             continue;
         id = load->request.renumbers ? 0 : id;
         load->has_ids |= id != 0;
@@ -237,15 +305,14 @@ records_store(struct load *load)
             load->sink->line = load->source->place(load->reader, &load->sink->unit);
             load->sink->digest = digest;
         }
-        rc = record_store(load, record, id, digest, &count);
-        if (FTK_UNLIKELY(rc != FTK_OK) && load_sink_has_failed(load->sink))
-            break;
-        if (rc != FTK_OK) {
-            load->position.rows--;
-            load->digest = digest;
-            id = load->source->place(load->reader, &unit);
-            FTK_TRY(load_error_at(rc, "%s %" PRIu64, unit, id));
-        }
+        if (FTK_LIKELY(load->rejects == NULL))
+            rc = record_store(load, record, id, digest, &count);
+        else
+            rc = row_try(load, rc, record, id, digest, &count);
+        if (FTK_UNLIKELY(rc != FTK_OK))
+            FTK_TRY(row_blame(load, rc, digest));
+        if (FTK_UNLIKELY(load->request.is_dry_run))
+            continue;
         load->extent.after.count += count;
         load->extent.appends += id == 0 || !load->request.replaces ? count : 0;
         if (!has_asked && load->position.rows % CLOCK_STRIDE == 0)
@@ -277,8 +344,10 @@ records_skip(struct load *load, bool *same_out)
         FTK_TRY(load->source->skip(load->reader, mark->position, &load->position.rows));
     FTK_ASSERT(load->position.rows <= mark->position.rows);
     while (load->position.rows < mark->position.rows) {
-        FTK_TRY(record_next(load, &record, &id));
-        if (record == NULL)
+        rc = record_next(load, &record, &id);
+        if (bad_row_count(load))
+            rc = FTK_OK;
+        else if (rc != FTK_OK || record == NULL)
             goto out;
     }
     /* A single file has no digest, but its content has shown that it has only grown. */
@@ -397,6 +466,9 @@ file_store(struct load *load)
 {
     struct load_file *file = load->file;
     ftk_status rc;
+    const bool is_unchanged = !load__is_touched(file) || load__has_content(file);
+    const bool is_same =
+        file->marked && is_unchanged && file->mark.options == load->request.options_hash;
 
     FTK_TRY(file_continue(load));
     if (load->resumable || load->remembers)
@@ -404,7 +476,10 @@ file_store(struct load *load)
     if (load->resumable && load->sink->stores_early && load->done + load->position.rows == 0)
         FTK_TRY(batch_commit(load)); /* so that no record is stored before a mark has the extent */
     FTK_TRY(load__place_begin(load));
+    FTK_TRY(load__rejects_file_begin(load, is_same));
+    FTK_TRY(load__stretch_begin(load));
     rc = records_store(load);
+    load__stretch_end(load);
     load->sink->target.takes_blocks = false;
     if (rc != FTK_OK && load->resumable && load->sink->stores_early)
         stop_commit(load);
@@ -418,6 +493,7 @@ file_store(struct load *load)
     load__reader_close(load);
     load__survey_release(file);
     load__meter_pass(load, file);
+    rc = load__progress_report(load);
 out:
     return rc;
 }
@@ -451,6 +527,11 @@ load__store(struct load *load)
     load->sink->replaces = load->request.replaces;
     FTK_TRY(load_sink_start(load->sink, load->request.creates));
     load->container = load->sink->target.container;
+    /* A pipe cannot be read again to find a duplicate's line. */
+    const bool is_pipe = load->files->real == NULL && load->options.frame == NULL;
+
+    load->sink->checks_unique = load->sink->defers_unique &&
+                                (load->rejects != NULL || (is_pipe && !load->request.replaces));
     if (load->earlier > 0 && load->container != resumed && load->sink->cluster == NULL)
         FTK_TRY(FTK_FAIL(FTK_STATE, "the container has been dropped during the load"));
     FTK_TRY(compression_prepare(load));

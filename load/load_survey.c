@@ -228,6 +228,7 @@ load__reader_open(struct load *load)
         return load->source->open(-1, &options, (struct ftk_span){0}, &load->reader);
     }
     options.name = options.folders = path;
+    options.origin = load__file_name(load->file);
     options.parts = &load->parts;
     options.content = load->remembers && !load->meter.storing ? &load->file->content : NULL;
     load->fd = is_named(path) ? open(path, O_RDONLY | O_CLOEXEC) : load->request.input;
@@ -240,7 +241,8 @@ load__reader_open(struct load *load)
         return FTK_FAIL(FTK_IO, "%s", strerror(errno));
     FTK_TRY(load__file_check(load));
     load->source = input_source_find(load->fd, path);
-    if (load->source != &input_packed_source && input_path_has_columns(path))
+    if (load->source != &input_packed_source &&
+        (options.names_source || input_path_has_columns(path)))
         load->source = &input_folders_source;
     rc = load->source->open(load->fd, &options, ftk_buffer_span(&load->file->memo), &load->reader);
 out:

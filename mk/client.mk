@@ -12,7 +12,7 @@ all build-tests: client
 client: $(CLIENT_STATIC) $(BUILD)/lib/libkiln-client.so
 	@:
 
-$(BUILD)/internal/kiln-client.o: $(CLIENT_OBJ) $(BUILD)/obj/load/load_client.o $(LOAD) $(filter-out %/libkiln.a,$(INTERNAL)) $(ENGINE).check.o
+$(BUILD)/internal/kiln-client.o: $(CLIENT_OBJ) $(call obj,load/load_client.c load/load_client_files.c) $(LOAD) $(filter-out %/libkiln.a,$(INTERNAL)) $(ENGINE).check.o
 	$(call link_part,kiln_client_*)
 
 $(CLIENT_STATIC): $(BUILD)/internal/kiln-client.o $(ENGINE).o

@@ -184,6 +184,7 @@ struct kiln_sql {
     enum sql_references foreign_keys;
     kiln_record *unstored; /* if set, an inserted row is copied here, and is not stored */
     bool is_loading;       /* a row of a load is being inserted */
+    bool isolates_row;     /* as sql_load_calls.isolate describes */
     bool has_query_only;   /* a statement has named that pragma */
     bool syncs_fully;      /* PRAGMA synchronous has asked for KILN_FULL */
     bool omits_free_pages; /* from page_count, after PRAGMA auto_vacuum = FULL */

@@ -39,6 +39,10 @@ struct sql_load_calls {
     void (*close)(struct sql_load *load); /* NULL is fine */
     kiln_status (*use)(kiln_sql *sql, kiln_txn *txn);
 
+    /* From now on a row that fails has no effect, and leaves the earlier ones: FAIL and ROLLBACK
+     * act as ABORT, and no foreign key is deferred. */
+    void (*isolate)(struct sql_load *load);
+
     uint32_t (*needs)(const struct sql_load *load);
     kiln_field (*key)(const struct sql_load *load); /* its INTEGER PRIMARY KEY, or 0 */
     /* The type of a column as CREATE TABLE has spelled it, or "".  It is borrowed until `close`. */

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 
+#include "load/load_options.h"
 #include "utils/cluster/kiln_node_dir.h"
 
 #include "utils/cluster/kiln_placement.h"
@@ -82,10 +83,7 @@ const struct utils_command utils_commands[] = {
     {"record load",
      "DIR CONTAINER [FILE ...] [--dry-run] [--type LIST] [--create] [--csv] [--compress] ...",
      "Load files, folders or standard input, and print the number of records.", 2, INT_MAX,
-     LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
-           "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
-           "member max-record new-ids comment escape long-rows orient compress "
-           "restart allow-changes raw-text replace row-names no-foreign-keys trim",
+     LOCAL "json create progress durability " LOAD_FLAGS " " LOAD_SETTINGS,
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,

@@ -218,6 +218,8 @@ export interface Database {
     waitForCommit(seen: Integer, options?: {timeoutMs?: number; signal?: AbortSignal}):
         Promise<void>;
 
+    /** As Client.loadFiles.  It runs transactions of its own. */
+    loadFiles(container: string, paths: LoadPath | LoadPath[], options?: LoadOptions): Promise<Loaded>;
     /** As Client.watch.  On a node it reads this copy, which may lag behind the leader. */
     watch(sources: string | string[], options?: WatchOptions): Watching;
 
@@ -670,6 +672,20 @@ export class Batch {
     defineIndex(container: string, name: string, fields: string[], options?: {unique?: boolean}): this;
 }
 
+export type LoadPath = string | URL;
+/** A load passes over its files twice: it checks them, and then it stores their rows. */
+export interface LoadProgress {storing: boolean; bytesDone: number; bytesTotal: number; records: number}
+export interface LoadOptions {
+    /** Called ten times a second, and at the end.  An exception stops the load. */
+    onProgress?: (progress: LoadProgress) => void;
+    signal?: {readonly aborted: boolean; throwIfAborted(): void};
+    timeoutMs?: number;
+    /** An option of the command: `dateFormat: 'dmy'` is --date-format dmy, and `shortRows: true` is --short-rows. */
+    [option: string]: unknown;
+}
+/** The records that this call has stored, the rows in the file `rejects`, and the notes. */
+export interface Loaded {records: number; rejected: number; notes: string[]}
+
 export interface CallOptions {
     /** Any copy may serve reads; otherwise they are linearizable within a partition. */
     stale?: boolean;
@@ -710,6 +726,8 @@ export interface Client {
     /** One transaction in each partition, in parallel.  If one fails, the others still take effect.
      * With `returnErrors`, the operations of a failed part have its KilnError as their result. */
     split(batch: Batch, options?: CallOptions & {returnErrors?: boolean}): Promise<unknown[]>;
+    /** Loads files, folders or patterns as `kiln record load` does.  After a stop, the same call continues. */
+    loadFiles(container: string, paths: LoadPath | LoadPath[], options?: LoadOptions): Promise<Loaded>;
     /** A bulk load, which is not atomic.  It resolves when all writes have committed. */
     load(batches: Iterable<Batch> | AsyncIterable<Batch>, options?: CallOptions): Promise<void>;
     add(container: string, record: Fields): Promise<Integer>;

@@ -620,6 +620,15 @@ class Database {
         return Client.watchAttached(this.#connection, this, sources, options);
     }
 
+    async loadFiles(container, paths, options = {}) {
+        const client = new Client(this.#connection, {}, this);
+        try {
+            return await client.loadFiles(container, paths, options);
+        } finally {
+            await client.close();
+        }
+    }
+
     checkpoint() {
         return this.#connection.offloadLong(null, c.checkpoint);
     }

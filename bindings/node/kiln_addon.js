@@ -49,7 +49,7 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
  */
 
-const REVISION = 4;
+const REVISION = 5;
 const FILE = 'kiln.node';
 
 // Flags of conversions and of `run`, as in addon.h and addon_sql.c.

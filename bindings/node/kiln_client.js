@@ -12,6 +12,7 @@ const {compressionMode} = require('./kiln_compression.js');
 const {feedMode, feedLimits} = require('./kiln_feed.js');
 const {openWatcher, iterable, WATCH_OPTIONS} = require('./kiln_watch.js');
 const {plainSecret} = require('./kiln_secret.js');
+const {loadFiles} = require('./kiln_load_files.js');
 const {readRows} = require('./kiln_client_rows.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
 const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
@@ -264,6 +265,10 @@ class Client {
                 throw error;
             }
         })());
+    }
+
+    loadFiles(container, paths, options = {}) {
+        return loadFiles(this.#link, container, paths, options, callOptions);
     }
 
     async load(batches, options = {}) {

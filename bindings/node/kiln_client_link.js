@@ -29,7 +29,7 @@ const {nativeSecret} = require('./kiln_secret.js');
 const OPERATIONS = Object.freeze({
     OPEN: 0, ATTACH: 1, CLOSE: 2, CREATE: 3, DROP: 4, PARTITIONS: 5, WHERE: 6, TRANSACT: 7, SPLIT: 8, SQL_OPEN: 9,
     SQL_NEXT: 10, LOADER_OPEN: 11, LOADER_ADD: 12, LOADER_FLUSH: 13, WATCH_OPEN: 14, WATCH_PAGE: 15, WATCH_STOP: 16,
-    ROWS_OPEN: 17, ROWS_NEXT: 18, KEEP: 19,
+    ROWS_OPEN: 17, ROWS_NEXT: 18, KEEP: 19, LOAD_FILES: 20, LOAD_POLL: 21,
 });
 const ATTEMPT_MS = 3; // the time limit of a read on the event loop
 const TURN_MS = 1; // after this time, the results of such reads wait for a turn of the event loop

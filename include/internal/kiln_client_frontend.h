@@ -68,6 +68,24 @@ typedef struct kiln_client_loading {
 KILN_API kiln_status kiln_client_load(kiln_client *client, const kiln_client_call *options,
                                       kiln_client_loading *loading);
 
+/* ---- loads of files -------------------------------------------------------------------------- */
+
+typedef struct kiln_client_files {
+    const char *container;
+    const char *const *words; /* the paths, then the command's options: NAME or NAME=VALUE */
+    size_t path_count, word_count;
+    /* May be NULL.  It runs on the calling thread.  Any result but 0 cancels the load. */
+    int (*progress)(void *context, int is_storing, uint64_t bytes_done, uint64_t bytes_total,
+                    uint64_t records);
+    void *context;
+
+    uint64_t records, rejected; /* set by the call */
+    char text[16384];           /* the notes or, after an error, its complete message */
+} kiln_client_files;
+/* Load files as `kiln record load` does.  The callback of kiln_interrupt_set can cancel it. */
+KILN_API kiln_status kiln_client_load_files(kiln_client *client, const kiln_client_call *options,
+                                            kiln_client_files *files);
+
 #ifdef __cplusplus
 }
 #endif

@@ -38,6 +38,7 @@ struct load_target {
     /* Likewise, a reader sets these when it returns a record that a preparer has taken. */
     const kiln_record *prepared_record;
     struct ftk_span prepared;
+    bool has_bad_row; /* the reader sets it with an error after which it can return the next row */
 
     /* These may be NULL. */
     void *context;

@@ -16,6 +16,7 @@
 
 #include "client/client_command.h"
 #include "client/client_mirror.h"
+#include "load/sink/load_refusals.h"
 
 /* With a field's number, the key in kiln.loads by which 0.3.0 knows that its type is inferred. */
 #define LOAD_GUESS_PREFIX "{0}g"
@@ -55,6 +56,9 @@ struct load_sender {
     bool failed;
     uint64_t line;    /* for messages: of the next item, or 0; after a refused key, of that key */
     const char *unit; /* such as "line" or "row" */
+
+    const struct load_refusals *refusals; /* as in load_sink */
+    struct ftk_span label;                /* of the next record; it is empty without them */
 
     struct ftk_buffer pairs; /* of load_sender_key_add, until they are sent */
     bool reads_first;        /* one of their keys has existed, so further ones are likely to */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/sink/load_sink.c -- see load_sink.h.  It stores records in the loader's own transaction. */
+#include "internal/kiln_frontend.h"
 #include "internal/kiln_sql_frontend.h"
 #include "load/base/load_interrupt.h"
 #include "load/sink/sink_internal.h"
@@ -36,6 +37,8 @@ sink__table_open(struct load_sink *sink)
     FTK_TRY(
         checked(sink, sink->sql_calls->open(sink->sql, sink->name, sink->runner, &sink->table)));
     sink->needs = sink->sql_calls->needs(sink->table);
+    if (sink->refusals != NULL)
+        sink->sql_calls->isolate(sink->table);
 out:
     return rc;
 }
@@ -189,6 +192,16 @@ load_sink_release(struct load_sink *sink)
 
 /* ---- records --------------------------------------------------------------------------------- */
 
+static int
+unique_note(void *context, const kiln_index_info *index)
+{
+    struct load_sink *sink = context;
+
+    if (index->container == 0 || index->container == sink->target.container)
+        sink->defers_unique |= (index->flags & KILN_UNIQUE) != 0;
+    return 0;
+}
+
 ftk_status
 load_sink_start(struct load_sink *sink, bool creates)
 {
@@ -215,7 +228,10 @@ load_sink_start(struct load_sink *sink, bool creates)
         target->declared = declared_of;
         FTK_TRY(sink__table_open(sink));
     }
-    rc = sink->cluster != NULL ? sink__cluster_start(sink->cluster) : FTK_OK;
+    if (sink->cluster != NULL)
+        rc = sink__cluster_start(sink->cluster);
+    else if (!target->is_table)
+        rc = kiln_index_each(sink->txn, unique_note, sink);
 out:
     return rc;
 }
@@ -226,6 +242,12 @@ sink__store_here(struct load_sink *sink, const kiln_record *record, uint64_t id,
     const kiln_container container = sink->target.container;
     ftk_status rc;
 
+    if (FTK_UNLIKELY(sink->checks_unique)) {
+        rc = kiln_record_check_unique(sink->txn, container, replaces ? id : 0, record,
+                                      &(uint64_t){0});
+        if (rc != FTK_OK)
+            return rc;
+    }
     if (sink->table != NULL)
         rc = row_store(sink, record, &id, replaces);
     else if (id == 0 || !replaces)
@@ -241,6 +263,18 @@ load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id, 
     sink->target.is_empty = false;
     return sink->cluster != NULL ? sink__cluster_store(sink->cluster, record, id, replaces)
                                  : sink__store_here(sink, record, id, replaces);
+}
+
+bool
+load_sink_can_pass(const struct load_sink *sink)
+{
+    return !load_sink_has_failed(sink) && (sink->cluster == NULL || sink->stores_early);
+}
+
+ftk_status
+load_sink_pass(struct load_sink *sink)
+{
+    return sink->cluster != NULL ? sink__cluster_pass(sink->cluster) : FTK_OK;
 }
 
 uint64_t

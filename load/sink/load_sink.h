@@ -11,6 +11,7 @@
 
 #include "kiln_client.h"
 #include "load/base/load_fit.h"
+#include "load/sink/load_refusals.h"
 #include "sql/sql_load.h"
 
 #define LOAD_MARKS "kiln.loads" /* the collection with the progress of loads */
@@ -59,6 +60,13 @@ struct load_sink {
     /* The loader sets it.  Is this the mark of a file that has some of its records stored? */
     bool (*is_unfinished)(struct ftk_span mark);
 
+    /* With these, a cluster continues after a row that it refuses.  The loader sets them before
+     * load_sink_start, and `label` before each record. */
+    const struct load_refusals *refusals;
+    struct ftk_span label;
+    bool defers_unique; /* the records go into a container in this process with a unique index */
+    bool checks_unique; /* the loader wants each record checked against it at once */
+
     struct sink_cluster *cluster; /* NULL: the records are stored in `txn` */
     bool stores_early;            /* records may take effect before the commit, as in partitions */
     kiln_container number;        /* of the container on replicas; 0: it is not known */
@@ -104,10 +112,16 @@ ftk_status load_sink_number_learn(struct load_sink *sink);
 ftk_status load_sink_store(struct load_sink *sink, const kiln_record *record, uint64_t id,
                            bool replaces);
 
+/* After an error of load_sink_store: has it left no trace of the record? */
+bool load_sink_can_pass(const struct load_sink *sink);
+/* Count a row that is refused, as if it were stored. */
+ftk_status load_sink_pass(struct load_sink *sink);
+
 /* The last `count` records are not stored, because the first of them is bad. */
 struct load_rewind {
     uint64_t count;
     uint64_t digest; /* of that record */
+    uint64_t passed; /* so many of them were given to load_sink_pass */
 };
 /* Store the rows that wait for a SQL session.  Call it before a mark counts them. */
 ftk_status load_sink_drain(struct load_sink *sink, struct load_rewind *rewind_out);

@@ -65,7 +65,7 @@ operation_add(struct load_spool *spool, const struct ftk_span *words, size_t cou
     for (size_t i = 0; i < count; i++)
         size += sizeof(uint32_t) + words[i].size;
     /* Small operations join a full batch, so that the last one needs no request of its own. */
-    if (spool->words.size > 0 && spool->words.size + size > LOAD_SPOOL_BATCH_BYTES * 5 / 4)
+    if (spool->words.size > 0 && spool->words.size + size > load_spool_batch_bytes(spool) * 5 / 4)
         FTK_TRY(batch_spill(spool));
     for (size_t i = 0; i < count; i++) {
         ftk_buffer_u32(&spool->words, (uint32_t)words[i].size);
@@ -175,7 +175,8 @@ struct attempt {
     struct ftk_buffer bytes;
     uint64_t done_bytes;
     bool has_begun;
-    uint64_t due_ms; /* of the last request; 0: it has no limit */
+    bool checks_rows; /* it only looks for a duplicate */
+    uint64_t due_ms;  /* of the last request; 0: it has no limit */
 };
 
 /* `outer` is the thread's callback before the commit. */
@@ -206,6 +207,27 @@ statement_run(struct attempt *attempt, const char *text)
     return client_session_run(attempt->session, &statement);
 }
 
+/* The reply of a ROWS has three elements for each refused record. */
+static ftk_status
+refusals_take(const struct load_refusals *refusals, const kiln_reply *replies)
+{
+    ftk_status rc = FTK_OK;
+
+    for (const kiln_reply *reply = replies->elements; reply < replies->elements + replies->count;
+         reply++) {
+        for (size_t i = 0; reply->type == KILN_REPLY_ARRAY && i + 3 <= reply->count; i += 3) {
+            const kiln_reply *refusal = &reply->elements[i];
+            const struct ftk_span label = {(const uint8_t *)refusal[0].data, refusal[0].size};
+            const ftk_status status = (ftk_status)refusal[1].integer;
+
+            FTK_TRY(FTK_CHECK(batch_load_is_refusal(status)));
+            FTK_TRY(refusals->add(refusals->context, label, status, refusal[2].data));
+        }
+    }
+out:
+    return rc;
+}
+
 /* Send attempt->batch, which has `size` bytes of the spool. */
 static ftk_status
 batch_send(struct attempt *attempt, size_t size)
@@ -219,6 +241,8 @@ batch_send(struct attempt *attempt, size_t size)
     FTK_TRY(load_interrupt_status());
     FTK_TRY(client_session_batch(attempt->session, attempt->batch, due_renew(attempt),
                                  &attempt->reply));
+    if (spool->refusals != NULL)
+        FTK_TRY(refusals_take(spool->refusals, attempt->reply));
     attempt->done_bytes += size;
     if (spool->advanced != NULL && size > 0)
         spool->advanced(spool->context, attempt->done_bytes, spool->upload_bytes + file_bytes);
@@ -283,6 +307,18 @@ out:
 }
 
 static ftk_status
+checks_send(struct attempt *attempt)
+{
+    char flags[LOAD_NUMBER_BYTES];
+    const struct ftk_span words[] = {load_text("ROWS"), load_text(attempt->spool->container),
+                                     load_number(flags, BATCH_LOAD_CHECKS), load_text(""),
+                                     load_text("")};
+
+    client_batch_add(attempt->batch, words, sizeof(words) / sizeof(words[0]));
+    return batch_send(attempt, 0);
+}
+
+static ftk_status
 attempt_run(struct attempt *attempt, const char *begin, const char *commit)
 {
     const struct load_spool *spool = attempt->spool;
@@ -290,14 +326,20 @@ attempt_run(struct attempt *attempt, const char *begin, const char *commit)
 
     attempt->has_begun = false;
     attempt->done_bytes = 0;
+    if (spool->refusals != NULL)
+        FTK_TRY(spool->refusals->withdraw(spool->refusals->context));
     FTK_TRY(statement_run(attempt, begin));
     attempt->has_begun = true;
+    if (attempt->checks_rows)
+        FTK_TRY(checks_send(attempt));
     if (spool->upload != NULL)
         FTK_TRY(upload_send(attempt));
     if (spool->file != NULL)
         FTK_TRY(file_send(attempt));
     words_take(attempt, ftk_buffer_span(&spool->words));
     FTK_TRY(batch_send(attempt, 0));
+    if (spool->refusals != NULL)
+        FTK_TRY(spool->refusals->sync(spool->refusals->context));
     rc = statement_run(attempt, commit);
 out:
     return rc;
@@ -342,7 +384,7 @@ own_commit(struct attempt *attempt)
 {
     struct load_spool *spool = attempt->spool;
     const char *begin = spool->only_reads ? "BEGIN" : "BEGIN EXCLUSIVE";
-    const char *end = spool->only_reads ? "ROLLBACK" : "COMMIT";
+    const char *end = spool->only_reads || attempt->checks_rows ? "ROLLBACK" : "COMMIT";
     kiln_client_call call = KILN_CLIENT_CALL_INIT;
     ftk_status rc = FTK_OK;
     bool repeats = true;
@@ -368,6 +410,18 @@ own_commit(struct attempt *attempt)
         ftk_error_set(&error);
     }
     return rc;
+}
+
+/* A container's unique index knows only the id of a duplicate.  Run the operations again with a check of
+ * each record, whose error names the file and the line.  Then roll them back. */
+static void
+duplicate_locate(struct attempt *attempt)
+{
+    const struct ftk_error error = *ftk_error_last();
+
+    attempt->checks_rows = true;
+    if (own_commit(attempt) != FTK_EXISTS)
+        ftk_error_set(&error);
 }
 
 static ftk_status
@@ -399,6 +453,10 @@ load_spool_commit(struct load_spool *spool, kiln_reply **reply_out)
     FTK_TRY(kiln_client_batch_new(&attempt.batch));
     outer = ftk_interrupt_set(is_interrupted, &outer);
     rc = spool->outer != NULL ? nested_commit(&attempt) : own_commit(&attempt);
+    const bool may_locate = spool->container != NULL && spool->refusals == NULL;
+
+    if (rc == FTK_EXISTS && may_locate && spool->outer == NULL)
+        duplicate_locate(&attempt);
     (void)ftk_interrupt_set(outer.interrupted, outer.context);
 out:
     if (rc == FTK_OK && reply_out != NULL)

@@ -17,6 +17,7 @@
 #include "ftk/buffer.h"
 #include "ftk/temp_file.h"
 #include "kiln_client.h"
+#include "load/sink/load_refusals.h"
 
 /* An operation with this much data still travels in one request. */
 enum { LOAD_SPOOL_BATCH_BYTES = 3 << 19 };
@@ -32,6 +33,8 @@ struct load_spool {
     /* Called as the file is sent.  May be NULL. */
     void (*advanced)(void *context, uint64_t done_bytes, uint64_t total_bytes);
     void *context;
+    const struct load_refusals *refusals; /* they get the records that ROWS returns; may be NULL */
+    const char *container; /* if not NULL, a duplicate at the commit is traced to its ROWS entry */
 
     kiln_client_session *own;
     struct ftk_buffer words; /* of the last batch: each has a size (4), and its bytes */
@@ -41,6 +44,13 @@ struct load_spool {
     uint64_t upload_bytes;
     struct ftk_error error; /* of an addition */
 };
+
+/* The causes of refused records are larger than the records, and must fit one reply. */
+static inline size_t
+load_spool_batch_bytes(const struct load_spool *spool)
+{
+    return spool->refusals != NULL ? LOAD_SPOOL_BATCH_BYTES / 8 : LOAD_SPOOL_BATCH_BYTES;
+}
 
 void load_spool_release(struct load_spool *spool);
 

@@ -156,12 +156,27 @@ path_choose(struct sink_cluster *cluster)
 
 /* ---- the sink -------------------------------------------------------------------------------- */
 
+static void
+refusals_prepare(struct sink_cluster *cluster)
+{
+    struct load_sink *sink = cluster->sink;
+    const struct partition_schema *schema = &cluster->to.schema;
+
+    cluster->to.refusals = cluster->spool.refusals = sink->refusals;
+    if (!sink->target.is_table)
+        cluster->spool.container = sink->name;
+    for (uint32_t i = 0; i < schema->index_count; i++) /* a duplicate needs its line */
+        if (schema->indexes[i].container == sink->target.container)
+            sink->wants_lines |= schema->indexes[i].unique;
+}
+
 ftk_status
 sink__cluster_start(struct sink_cluster *cluster)
 {
     const struct load_sink *sink = cluster->sink;
     uint32_t needs = sink->needs & ~(uint32_t)(SQL_LOAD_KEY | SQL_LOAD_LATER_ROWS);
 
+    refusals_prepare(cluster);
     if (!sink->stores_early || sink->table == NULL || sink->is_dry_run)
         return FTK_OK;
     cluster->table = partition_container_of(&cluster->to.schema, sink->target.container);
@@ -188,6 +203,7 @@ sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uin
         return sink__rows_add(cluster, record, id, replaces);
     cluster->to.line = sink->line;
     cluster->to.unit = sink->unit;
+    cluster->to.label = sink->label;
     sink->line = 0;
     if (is_routed(cluster, record, id))
         return sink__routed_add(cluster, sink->target.prepared);
@@ -200,6 +216,17 @@ sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uin
     rc = row_send(cluster, record, id, replaces);
 out:
     return rc;
+}
+
+ftk_status
+sink__cluster_pass(struct sink_cluster *cluster)
+{
+    if (cluster->session != NULL)
+        return sink__session_store(cluster, NULL, 0, false);
+    if (cluster->sink->stores_early)
+        return sink__rounds_add(&cluster->to, SINK_ROW_NONE, 0, load_text(""));
+    cluster->to.queued++;
+    return FTK_OK;
 }
 
 /* The types are only a hint, so in partitions they need not commit with the records. */

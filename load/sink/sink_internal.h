@@ -125,6 +125,7 @@ struct sink_cluster {
 ftk_status sink__cluster_start(struct sink_cluster *cluster);
 ftk_status sink__cluster_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
                                bool replaces);
+ftk_status sink__cluster_pass(struct sink_cluster *cluster);
 ftk_status sink__cluster_send(struct sink_cluster *cluster); /* before the mirror commits */
 uint64_t sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out);
 void sink__cluster_close(struct sink_cluster *cluster);
@@ -143,6 +144,7 @@ ftk_status sink__routed_add(struct sink_cluster *cluster, struct ftk_span prepar
 /* sink_session.c.  The rows that are stored wait in a queue, which a flush commits. */
 struct sink_file;
 ftk_status sink__session_open(struct sink_cluster *cluster);
+/* A NULL record is only counted. */
 ftk_status sink__session_store(struct sink_cluster *cluster, const kiln_record *record, uint64_t id,
                                bool replaces);
 ftk_status sink__session_flush(struct sink_session *session);

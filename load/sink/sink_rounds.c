@@ -11,6 +11,7 @@
  */
 #include <inttypes.h>
 
+#include "batch/batch_load.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
 #include "load/base/kiln_value.h"
@@ -40,11 +41,13 @@ struct row {
 struct round {
     struct sink_tallies *tallies; /* of its file */
     struct ftk_buffer rows;
-    uint64_t first, count; /* row numbers in the file */
-    const char *name;      /* of the file, or NULL: load_place.name */
-    const char *unit;      /* of the rows' lines; NULL: none has one */
-    bool copies;           /* as in load_sender */
-    struct ftk_span guard; /* likewise */
+    uint64_t first, count;                /* row numbers in the file */
+    const char *name;                     /* of the file, or NULL: load_place.name */
+    const char *unit;                     /* of the rows' lines; NULL: none has one */
+    bool copies;                          /* as in load_sender */
+    struct ftk_span guard;                /* likewise */
+    const struct load_refusals *refusals; /* likewise */
+    struct ftk_buffer labels;             /* with those: a sized string for each row */
 };
 
 struct part {
@@ -227,55 +230,10 @@ round_try(struct sink_rounds *rounds, bool *split_out)
     return rc == FTK_CONFLICT ? sink__ledger_overtaken() : load_plain(rc);
 }
 
-static uint64_t
-row_line(const struct round *round, uint64_t index)
-{
-    const uint8_t *at = round->rows.bytes;
-    struct row row = {0};
-
-    FTK_ASSERT(index < round->count);
-    for (uint64_t i = 0; i <= index; i++, at += sizeof(row) + row.size)
-        memcpy(&row, at, sizeof(row));
-    return row.line;
-}
-
-/* A partition has refused a duplicate, but does not say in which row.  Bisect the round: each start
- * of it that has no duplicate commits, so the first one that fails ends with that row. */
-static ftk_status
-duplicate_locate(struct sink_rounds *rounds)
-{
-    struct round *round = &rounds->sending;
-    const uint64_t count = round->count;
-    struct ftk_error error = *ftk_error_last();
-    uint64_t good = 0, bad = count, line;
-    ftk_status rc = FTK_EXISTS;
-    bool split = false;
-
-    while (bad - good > 1 && !split && (rc == FTK_OK || rc == FTK_EXISTS)) {
-        round->count = good + (bad - good) / 2;
-        rc = round_try(rounds, &split);
-        if (rc == FTK_OK)
-            good = round->count;
-        if (rc == FTK_EXISTS) {
-            bad = round->count;
-            error = *ftk_error_last();
-        }
-    }
-    round->count = count;
-    ftk_error_set(&error);
-    line = bad - good == 1 ? row_line(round, good) : 0;
-    if (line != 0)
-        (void)load_error_at(FTK_EXISTS, "%s %" PRIu64, round->unit, line);
-    if (round->name != NULL)
-        (void)load_error_at(FTK_EXISTS, "%.100s", round->name);
-    return FTK_EXISTS;
-}
-
 /* A part that has failed for another reason than the split is sent again, and fails again. */
-static void
-round_send(void *context)
+static ftk_status
+round_commit(struct sink_rounds *rounds)
 {
-    struct sink_rounds *rounds = context;
     bool split;
     ftk_status rc = round_try(rounds, &split);
 
@@ -283,9 +241,99 @@ round_send(void *context)
         FTK_TRY(sink__tallies_claim(rounds->sending.tallies));
         rc = round_try(rounds, &split);
     }
-    if (rc == FTK_EXISTS && rounds->sending.unit != NULL)
-        rc = duplicate_locate(rounds);
 out:
+    return rc;
+}
+
+/* Copy the head of a row, and return where it is. */
+static uint8_t *
+row_find(const struct round *round, uint64_t index, struct row *row_out)
+{
+    uint8_t *at = round->rows.bytes;
+
+    FTK_ASSERT(index < round->count);
+    for (;; at += sizeof(*row_out) + row_out->size) {
+        memcpy(row_out, at, sizeof(*row_out));
+        if (index-- == 0)
+            return at;
+    }
+}
+
+static struct ftk_span
+label_find(const struct round *round, uint64_t index)
+{
+    struct ftk_reader labels = {.left = ftk_buffer_span(&round->labels)};
+
+    for (;;) {
+        const struct ftk_span label = ftk_reader_span(&labels, ftk_reader_varint(&labels));
+
+        FTK_ASSERT(!labels.failed);
+        if (index-- == 0)
+            return label;
+    }
+}
+
+/* The last error is that of this row.  List the row and leave it out, or else name it. */
+static ftk_status
+row_refuse(struct round *round, uint64_t index, ftk_status status)
+{
+    const struct load_refusals *refusals = round->refusals;
+    struct row row;
+    uint8_t *const at = row_find(round, index, &row);
+    struct ftk_error error;
+    ftk_status rc = status;
+
+    if (refusals == NULL || row.kind == SINK_ROW_NONE) {
+        (void)load_error_at(rc, "%s %" PRIu64, row.line != 0 ? round->unit : "record",
+                            row.line != 0 ? row.line : round->first + index + 1);
+        return round->name != NULL ? load_error_at(rc, "%.100s", round->name) : rc;
+    }
+    ftk_error_copy(&error, status);
+    FTK_TRY(refusals->add(refusals->context, label_find(round, index), status, error.text));
+    row.kind = SINK_ROW_NONE;
+    memcpy(at, &row, sizeof(row));
+    rc = refusals->sync(refusals->context);
+out:
+    return rc;
+}
+
+/* A partition has refused a row, but does not say which.  Commit ever longer starts of the round:
+ * a step that fails is halved, and one that passes is doubled.  A step of one row has found it. */
+static ftk_status
+refusals_isolate(struct sink_rounds *rounds)
+{
+    struct round *round = &rounds->sending;
+    const uint64_t count = round->count;
+    uint64_t good = 0, bad = count; /* the start of `bad` rows has failed, unless that is 0 */
+    uint64_t step = (count + 1) / 2;
+    ftk_status rc = FTK_OK;
+
+    while (good < count && rc == FTK_OK) {
+        round->count = good + step < count ? good + step : count;
+        rc = round_commit(rounds);
+        if (rc == FTK_OK) {
+            good = round->count;
+        } else if (batch_load_is_refusal(rc) && round->count - good > 1) {
+            bad = round->count;
+            rc = FTK_OK;
+        } else if (batch_load_is_refusal(rc)) {
+            rc = row_refuse(round, good, rc);
+            bad = 0;
+        }
+        step = bad > good ? (bad - good + 1) / 2 : 2 * step;
+    }
+    round->count = count;
+    return rc;
+}
+
+static void
+round_send(void *context)
+{
+    struct sink_rounds *rounds = context;
+    ftk_status rc = round_commit(rounds);
+
+    if (batch_load_is_refusal(rc))
+        rc = refusals_isolate(rounds);
     if (rc != FTK_OK)
         ftk_error_copy(&rounds->error, rc);
 }
@@ -335,6 +383,7 @@ filling_end(struct load_sender *sender)
         return rc;
     spare = rounds->sending.rows;
     ftk_buffer_clear(&spare);
+    ftk_buffer_release(&rounds->sending.labels);
     rounds->sending = rounds->filling;
     rounds->filling = (struct round){.tallies = rounds->sending.tallies,
                                      .rows = spare,
@@ -372,8 +421,18 @@ sink__rounds_add(struct load_sender *sender, enum sink_row kind, uint64_t id, st
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(round->tallies != NULL);
-    if (*part_cost + cost > rounds->part_bytes || round->rows.size > ROUND_BYTES)
+    if (*part_cost + cost > rounds->part_bytes ||
+        round->rows.size + round->labels.size > ROUND_BYTES)
         FTK_TRY(filling_end(sender));
+    if (sender->refusals != NULL) {
+        const size_t label_size = kind != SINK_ROW_NONE ? sender->label.size : 0;
+
+        round->refusals = sender->refusals;
+        ftk_buffer_varint(&round->labels, label_size);
+        if (label_size > 0)
+            ftk_buffer_add(&round->labels, sender->label.bytes, label_size);
+        FTK_TRY(ftk_buffer_status(&round->labels));
+    }
     at = ftk_buffer_reserve(&round->rows, sizeof(row) + row.size);
     FTK_TRY(ftk_buffer_status(&round->rows));
     memcpy(at, &row, sizeof(row));
@@ -463,6 +522,8 @@ sink__rounds_close(struct load_sender *sender)
     }
     ftk_buffer_release(&rounds->filling.rows);
     ftk_buffer_release(&rounds->sending.rows);
+    ftk_buffer_release(&rounds->filling.labels);
+    ftk_buffer_release(&rounds->sending.labels);
     ftk_free(rounds->costs);
     ftk_free(rounds->parts);
     ftk_free(rounds->requests);

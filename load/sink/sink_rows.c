@@ -122,8 +122,8 @@ columns_add(struct sink_cluster *cluster)
     if (begins) {
         rows->has_file = false;
         rows->full_bytes = RECORDS_PER_HEAD * rows->entries.size;
-        if (rows->full_bytes < LOAD_SPOOL_BATCH_BYTES)
-            rows->full_bytes = LOAD_SPOOL_BATCH_BYTES;
+        if (rows->full_bytes < load_spool_batch_bytes(&cluster->spool))
+            rows->full_bytes = load_spool_batch_bytes(&cluster->spool);
     }
 out:
     return rc;
@@ -185,6 +185,8 @@ sink__rows_add(struct sink_cluster *cluster, const kiln_record *record, uint64_t
     rows->replaces = replaces;
     FTK_TRY(columns_add(cluster));
     place_add(rows, cluster->sink);
+    if (cluster->sink->refusals != NULL)
+        entry_add(rows, BATCH_ENTRY_LABEL, 0, cluster->sink->label);
     if (rows->types.size > 0 &&
         records_loader_body(record, (kiln_slice){rows->types.bytes, rows->types.size}, &body)) {
         entry_add(rows, BATCH_ENTRY_BODY, id, (struct ftk_span){body.data, body.size});

@@ -8,6 +8,7 @@
  */
 #include <inttypes.h>
 
+#include "batch/batch_load.h"
 #include "client/sql/client_sql_script.h"
 #include "ftk/mem.h"
 #include "load/base/kiln_value.h"
@@ -24,9 +25,11 @@ enum {
     CONFLICTS_MAX = 100,
 };
 
-/* Its statements are an INSERT, or an UPDATE and then the INSERT that runs if that finds no row. */
+/* Its statements are an INSERT, or an UPDATE and then the INSERT that runs if that finds no row.
+ * A refused row has none. */
 struct row {
     size_t start, end; /* in `statements` */
+    size_t label_size; /* its label follows them */
     uint64_t line;     /* for a message; 0: not known */
     uint64_t digest;   /* load_sink.digest */
 };
@@ -142,6 +145,9 @@ followers_add(struct sink_session *session, struct statement insert, const struc
 
     for (; row < end && insert.value_count > 0 && row->end - first->start < CALL_BYTES; row++) {
         struct ftk_reader reader = row_reader(session, row);
+
+        if (reader.left.size == 0)
+            break;
         const struct statement next = statement_read(&reader);
 
         if (strcmp((const char *)next.text.bytes, (const char *)insert.text.bytes) != 0)
@@ -158,8 +164,13 @@ rows_run(struct sink_session *session, const struct row *row, const struct row *
 
     while (row < end) {
         struct ftk_reader reader = row_reader(session, row);
-        struct statement statement = statement_read(&reader);
         int64_t changes = 0;
+
+        if (reader.left.size == 0) {
+            row++;
+            continue;
+        }
+        struct statement statement = statement_read(&reader);
 
         if (reader.left.size > 0) {
             items_add(session, statement);
@@ -294,18 +305,6 @@ out:
 
 /* ---- the queue ------------------------------------------------------------------------------- */
 
-static bool
-is_caused_by_row(ftk_status status)
-{
-    switch (status) {
-    case FTK_CONSTRAINT:
-    case FTK_EXISTS:
-    case FTK_INVALID:
-    case FTK_TOOBIG: return true;
-    default: return false;
-    }
-}
-
 static void
 row_blame(const struct sink_session *session, const struct row *row, ftk_status status)
 {
@@ -313,11 +312,29 @@ row_blame(const struct sink_session *session, const struct row *row, ftk_status 
         (void)load_error_at(status, "%s %" PRIu64, session->to->unit, row->line);
 }
 
+/* List the row with the last error, and remove its statements. */
+static ftk_status
+row_refuse(const struct sink_session *session, struct row *row, ftk_status status)
+{
+    const struct load_refusals *refusals = session->to->refusals;
+    const struct ftk_span label = {session->statements.bytes + row->end, row->label_size};
+    struct ftk_error error;
+    ftk_status rc;
+
+    ftk_error_copy(&error, status);
+    FTK_TRY(refusals->add(refusals->context, label, status, error.text));
+    row->start = row->end;
+    rc = refusals->sync(refusals->context);
+out:
+    return rc;
+}
+
 /* Halve a transaction that fails.  That isolates a bad row, and commits the rows before it. */
 static ftk_status
-parts_commit(struct sink_session *session, const struct row *rows, const struct row *end,
+parts_commit(struct sink_session *session, struct row *rows, const struct row *end,
              size_t *tried_out)
 {
+    const bool refuses = session->to->refusals != NULL;
     size_t count = (size_t)(end - rows);
     ftk_status rc = FTK_OK;
 
@@ -325,14 +342,18 @@ parts_commit(struct sink_session *session, const struct row *rows, const struct 
         if (rows + count > end)
             count = (size_t)(end - rows);
         rc = transaction_run(session, rows, count, count > 1 ? CONFLICTS_PER_SIZE : CONFLICTS_MAX);
-        if (rc == FTK_OK)
+        const bool is_refused = batch_load_is_refusal(rc) && rows->start < rows->end;
+
+        if (rc == FTK_OK) {
             rows += count;
-        else if (count > 1 && (rc == FTK_CONFLICT || is_caused_by_row(rc)))
+            count *= refuses ? 2 : 1;
+        } else if (count > 1 && (rc == FTK_CONFLICT || batch_load_is_refusal(rc))) {
             count = (count + 1) / 2;
-        else
+        } else if (!is_refused || !refuses || (rc = row_refuse(session, rows, rc)) != FTK_OK) {
             break;
+        }
     }
-    if (is_caused_by_row(rc))
+    if (batch_load_is_refusal(rc) && !refuses)
         row_blame(session, rows, rc);
     *tried_out = count;
     return rc;
@@ -346,7 +367,7 @@ whole_commit(struct sink_session *session, const struct row *rows, size_t count)
     struct ftk_error error = *ftk_error_last();
     size_t good = 0, bad = count + 1;
 
-    if (!is_caused_by_row(rc))
+    if (!batch_load_is_refusal(rc))
         return rc;
     while (bad - good > 1) {
         const size_t middle = good + (bad - good) / 2;
@@ -370,7 +391,7 @@ static ftk_status
 queue_commit(struct sink_session *session, struct load_rewind *rewind_out)
 {
     struct load_sender *to = session->to;
-    const struct row *rows = (const void *)session->rows.bytes;
+    struct row *rows = (void *)session->rows.bytes;
     const size_t count = session->rows.size / sizeof(*rows);
     size_t tried = count;
     ftk_status rc;
@@ -383,10 +404,13 @@ queue_commit(struct sink_session *session, struct load_rewind *rewind_out)
                    : parts_commit(session, rows, rows + count, &tried);
     const uint64_t left = to->queued - to->committed;
 
-    if (rewind_out != NULL && is_caused_by_row(rc))
-        *rewind_out = (struct load_rewind){left, rows[count - left].digest};
-    else
+    if (rewind_out != NULL && batch_load_is_refusal(rc)) {
+        *rewind_out = (struct load_rewind){left, rows[count - left].digest, 0};
+        for (size_t i = count - left; i < count; i++)
+            rewind_out->passed += rows[i].start == rows[i].end;
+    } else {
         to->failed |= rc != FTK_OK;
+    }
     to->queued = to->committed + (rc == FTK_IN_DOUBT ? tried : 0);
     ftk_buffer_clear(&session->rows);
     ftk_buffer_clear(&session->statements);
@@ -427,8 +451,14 @@ sink__session_store(struct sink_cluster *cluster, const kiln_record *record, uin
         to->committed = ++to->queued;
         return FTK_OK;
     }
-    FTK_TRY(sink__store_here(cluster->sink, record, id, replaces));
+    if (record != NULL)
+        FTK_TRY(sink__store_here(cluster->sink, record, id, replaces));
     row.end = session->statements.size;
+    if (record != NULL && to->refusals != NULL) {
+        row.label_size = to->label.size;
+        ftk_buffer_add(&session->statements, to->label.bytes, to->label.size);
+    }
+    FTK_TRY(ftk_buffer_status(&session->statements));
     ftk_buffer_add(&session->rows, &row, sizeof(row));
     FTK_TRY(ftk_buffer_status(&session->rows));
     to->queued++;

@@ -4,7 +4,7 @@
  * to the rows of another source.
  *
  * Spark, DuckDB, Polars and pyarrow write a partitioned table in this way, and leave these columns
- * out of its files.
+ * out of its files.  With options.names_source, the path itself and the line are columns too.
  */
 #include <ctype.h>
 #include <inttypes.h>
@@ -15,6 +15,7 @@
 #include "ftk/datetime.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
+#include "ftk/text_decode.h"
 #include "load/base/kiln_value.h"
 #include "load/base/load_names.h"
 #include "load/source/input_source.h"
@@ -26,6 +27,7 @@ struct folder {
     struct ftk_text text; /* bytes NULL: the value is null */
     kiln_type natural;    /* KILN_INT or KILN_DATETIME if the text is exactly one; else KILN_TEXT */
     kiln_type declared;
+    bool is_line; /* its value is that of each row */
 };
 
 struct folders {
@@ -38,6 +40,8 @@ struct folders {
     struct input_binding *bindings;
     kiln_item *items;
     size_t count, item_count;
+    kiln_item *line; /* among `items`, or NULL */
+    char digits[24]; /* of the line, for a column of texts */
     kiln_record *record;
     struct ftk_buffer scratch; /* no item points into it */
 };
@@ -66,7 +70,7 @@ static struct folder
 folder_read(char *name, char *value)
 {
     const size_t size = escapes_decode(value);
-    struct folder folder = {name, {value, size}, KILN_TEXT, 0};
+    struct folder folder = {name, {value, size}, KILN_TEXT, 0, false};
     int64_t number = strtoll(value, NULL, 10);
     char digits[24];
 
@@ -103,7 +107,7 @@ folder_add(struct folders *folders, struct folder folder)
 static ftk_status
 folders_find(struct folders *folders, const char *path)
 {
-    const size_t capacity = strlen(path) / 3 + 1; /* a folder takes "a=/" or more */
+    const size_t capacity = strlen(path) / 3 + 3; /* a folder takes "a=/" or more */
     ftk_status rc;
 
     FTK_TRY(ftk_strdup(path, &folders->path));
@@ -120,6 +124,19 @@ folders_find(struct folders *folders, const char *path)
     }
 out:
     return rc;
+}
+
+static ftk_status
+source_add(struct folders *folders, const char *origin)
+{
+    const struct folder file = {"source_file", {origin, strlen(origin)}, .natural = KILN_TEXT};
+    const struct folder line = {"source_line", {"1", 1}, .natural = KILN_INT, .is_line = true};
+
+    if (ftk_utf8_prefix(origin, file.text.size) < file.text.size)
+        return FTK_FAIL(FTK_INVALID, "--source-columns needs a path that is UTF-8");
+    const ftk_status rc = folder_add(folders, file);
+
+    return rc == FTK_OK ? folder_add(folders, line) : rc;
 }
 
 bool
@@ -182,10 +199,17 @@ columns_choose(struct folders *folders, const struct load_input_options *options
 
     FTK_TRY(input_columns_new(&own));
     FTK_TRY(folders->inner->describe(folders->reader, own, &memo));
-    for (struct folder *folder = folders->of; folder < folders->of + folders->count; folder++)
-        if (!input_columns_have(own, folder->name) &&
-            (chosen == NULL || load_fields_have(chosen, folder->name, &folder->declared)))
+    const struct folder *const source = folders->of + folders->count; /* --fields keeps these */
+
+    if (options->names_source)
+        FTK_TRY(source_add(folders, options->origin));
+    for (struct folder *folder = folders->of; folder < folders->of + folders->count; folder++) {
+        const bool is_wanted = chosen == NULL || folder >= source ||
+                               load_fields_have(chosen, folder->name, &folder->declared);
+
+        if (is_wanted && !input_columns_have(own, folder->name))
             folders->of[kept++] = *folder;
+    }
     folders->count = kept;
     FTK_TRY(input__types_each(options->types, type_declare, folders));
     for (size_t i = 0; i < kept; i++) {
@@ -222,6 +246,8 @@ item_add(struct folders *folders, const struct folder *folder, const struct inpu
         return FTK_FAIL(FTK_CONSTRAINT, "field '%.60s' is of type %s, and its folder has \"%.60s\"",
                         folder->name, load_type_name(type), folder->text.bytes);
     item->field = binding->field;
+    if (folder->is_line)
+        folders->line = item;
     folders->item_count++;
     return FTK_OK;
 }
@@ -239,11 +265,15 @@ folders_open(int fd, const struct load_input_options *options, struct ftk_span m
     *reader_out = NULL;
     FTK_TRY(FTK_NEW(&folders));
     *reader_out = folders;
-    folders->inner = options->members != NULL ? input_source_of_member(options)
-                                              : input_source_find(fd, options->name);
-    own.has_folders = true;
+    if (options->members != NULL)
+        folders->inner = input_source_of_member(options);
+    else if (options->first_line != 0) /* a part of a file of refused rows */
+        folders->inner = &input_text_source;
+    else
+        folders->inner = input_source_find(fd, options->name);
+    own.has_folders = input_path_has_columns(options->folders);
     FTK_TRY(kiln_record_new(&folders->record));
-    FTK_TRY(folders_find(folders, options->folders));
+    FTK_TRY(folders_find(folders, options->folders != NULL ? options->folders : ""));
     FTK_TRY(folders->inner->open(fd, &own, memo, &folders->reader));
     rc = columns_choose(folders, options);
 out:
@@ -289,20 +319,40 @@ folders_bind(void *reader, kiln_txn *txn, struct load_target *target)
     FTK_TRY(
         load_fit(target, txn, folders->columns, folders->count, folders->bindings, &(size_t){0}));
     folders->item_count = 0;
+    folders->line = NULL;
     for (size_t i = 0; i < folders->count; i++)
         FTK_TRY(item_add(folders, &folders->of[i], &folders->bindings[i], target->is_table));
 out:
     return rc;
 }
 
+static void
+line_set(struct folders *folders)
+{
+    kiln_item *item = folders->line;
+    const char *unit;
+    const uint64_t line = folders->inner->place(folders->reader, &unit);
+
+    if (item->type == KILN_TEXT) {
+        snprintf(folders->digits, sizeof(folders->digits), "%" PRIu64, line);
+        item->data = (kiln_slice){folders->digits, strlen(folders->digits)};
+    } else if (item->type == KILN_DOUBLE) {
+        item->real = (double)line;
+    } else {
+        item->integer = (int64_t)line;
+    }
+}
+
 static ftk_status
 folders_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
 {
-    const struct folders *folders = reader;
+    struct folders *folders = reader;
     ftk_status rc = folders->inner->next(folders->reader, txn, record_out, id_out);
 
     if (rc != FTK_OK || *record_out == NULL || folders->item_count == 0)
         return rc;
+    if (folders->line != NULL)
+        line_set(folders);
     FTK_TRY(kiln_record_copy(folders->record, *record_out));
     *record_out = folders->record;
     rc = kiln_record_append(folders->record, folders->items, folders->item_count);
@@ -316,6 +366,15 @@ folders_place(void *reader, const char **unit_out)
     const struct folders *folders = reader;
 
     return folders->inner->place(folders->reader, unit_out);
+}
+
+static void
+folders_row(void *reader, struct load_input_row *row_out)
+{
+    const struct folders *folders = reader;
+
+    if (folders->inner->row != NULL)
+        folders->inner->row(folders->reader, row_out);
 }
 
 static ftk_status
@@ -368,6 +427,7 @@ const struct input_source_ops input_folders_source = {.open = folders_open,
                                                       .bind = folders_bind,
                                                       .next = folders_next,
                                                       .place = folders_place,
+                                                      .row = folders_row,
                                                       .skip = folders_skip,
                                                       .report = folders_report,
                                                       .report_json = folders_report_json,

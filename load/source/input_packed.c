@@ -5,6 +5,7 @@
  * The loader sees one file.  This source reads each member with a reader of its own, so
  * each has its own format, dialect and header.  The members are surveyed first, and share their
  * types as files do.  Those of a stream (input_members.h) are surveyed in their turn.
+ * The parts of a file of refused rows (input_rejects.h) count as members too.
  *
  * The memo of an archive is a series of sized strings: its columns, then the memo of each member.
  */
@@ -14,6 +15,7 @@
 
 #include "load/base/kiln_value.h"
 #include "load/source/input_members.h"
+#include "load/source/input_rejects.h"
 #include "load/source/input_source.h"
 #include "load/source/kiln_archive.h"
 
@@ -26,9 +28,12 @@ enum {
 
 struct packed {
     struct input_members members;
+    struct input_rejects rejects; /* it replaces `members` */
+    bool is_rejects;
     struct load_input_options options;
     const struct input_source_ops *text; /* the source of the member */
     struct ftk_buffer path;              /* of the member, behind that of the archive */
+    struct ftk_buffer origin;            /* load_input_options.origin */
     void *reader;                        /* of the member options.member_index */
     struct ftk_unpack_member member;
     bool several, ended; /* several: a second member has been seen */
@@ -74,12 +79,43 @@ folder_size(const char *path)
     return slash != NULL ? (size_t)(slash + 1 - path) : 0;
 }
 
+static ftk_status
+origin_set(struct packed *packed, const char *member)
+{
+    ftk_buffer_clear(&packed->origin);
+    ftk_buffer_printf(&packed->origin, "%s%s%s",
+                      packed->options.origin != NULL ? packed->options.origin : "-",
+                      *member != 0 ? "/" : "", member);
+    return ftk_buffer_status(&packed->origin);
+}
+
+static ftk_status
+part_seek(struct packed *packed, uint64_t index)
+{
+    const ftk_status rc = input_rejects_seek(&packed->rejects, index);
+
+    if (rc == FTK_NOTFOUND && index == 0)
+        return FTK_FAIL(FTK_INVALID, "the file of refused rows has no entry");
+    if (rc != FTK_OK)
+        return rc;
+    const char *file = (const char *)packed->rejects.part_file.bytes;
+
+    packed->member.archive = "rejects";
+    snprintf(packed->member.name, sizeof(packed->member.name), "%s", file + folder_size(file));
+    packed->options.member_index = index;
+    packed->several |= index > 0;
+    return origin_set(packed, file);
+}
+
 /* Move to a member.  Returns FTK_NOTFOUND after the last one. */
 static ftk_status
 member_seek(struct packed *packed, uint64_t index)
 {
     struct ftk_unpacker *unpacker;
-    ftk_status rc = input_members_seek(&packed->members, index, &unpacker);
+
+    if (packed->is_rejects)
+        return part_seek(packed, index);
+    const ftk_status rc = input_members_seek(&packed->members, index, &unpacker);
 
     if (rc == FTK_NOTFOUND)
         memcpy(packed->left_out, unpacker->left_out, sizeof(packed->left_out));
@@ -94,21 +130,29 @@ member_seek(struct packed *packed, uint64_t index)
         return ftk_buffer_status(&packed->path);
     packed->options.member_index = index;
     packed->several |= index > 0;
-    return FTK_OK;
+    return origin_set(packed, unpacker->path.size > 0 ? (const char *)unpacker->path.bytes : "");
 }
 
 static ftk_status
 member_open(struct packed *packed, struct ftk_span memo)
 {
     struct load_input_options options = packed->options;
+    int fd = packed->members.options.fd;
 
     packed->text->close(packed->reader);
     options.folders = (const char *)packed->path.bytes;
-    packed->text = input_path_has_columns(options.folders) ? &input_folders_source
-                                                           : input_source_of_member(&options);
+    options.origin = (const char *)packed->origin.bytes;
     options.several |= packed->several;
-    return member_status(
-        packed, packed->text->open(packed->members.options.fd, &options, memo, &packed->reader));
+    if (packed->is_rejects) {
+        input_rejects_options(&packed->rejects, &options);
+        options.member_index = 0;
+        fd = packed->rejects.part_fd;
+    }
+    if (options.names_source || input_path_has_columns(options.folders))
+        packed->text = &input_folders_source;
+    else
+        packed->text = packed->is_rejects ? &input_text_source : input_source_of_member(&options);
+    return member_status(packed, packed->text->open(fd, &options, memo, &packed->reader));
 }
 
 static void
@@ -281,10 +325,10 @@ packed_notes(const void *reader, FILE *out)
 {
     const struct packed *packed = reader;
 
-    if (packed->several)
+    if (packed->several && !packed->is_rejects)
         fprintf(out, NOTE "the input is an archive, and its %" PRIu64 " data files are loaded\n",
                 packed->options.member_index + 1);
-    else if (packed->member.archive != NULL)
+    else if (packed->member.archive != NULL && !packed->is_rejects)
         fprintf(out, NOTE "the input is a %s archive, and its one data file is loaded: %s\n",
                 packed->member.archive, packed->member.name);
     if (packed->left_out[0] != 0)
@@ -306,7 +350,7 @@ static bool
 packed_recognizes(const char *name, struct ftk_span head)
 {
     (void)name;
-    return ftk_unpack_detect(load_archive_formats, head) != NULL;
+    return ftk_unpack_detect(load_archive_formats, head) != NULL || input_rejects_recognizes(head);
 }
 
 static ftk_status
@@ -314,12 +358,17 @@ packed_open(int fd, const struct load_input_options *options, struct ftk_span me
             void **reader_out)
 {
     struct packed *packed = *reader_out = calloc(1, sizeof(*packed));
+    uint8_t head[INPUT_MAGIC_BYTES];
     ftk_status rc;
 
     if (packed == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
-    input_members_init(&packed->members, fd, true, options->batch != 0, options->content);
     packed->text = &input_text_source;
+    packed->is_rejects = input_rejects_recognizes(input_source_peek(fd, head, sizeof(head)));
+    if (packed->is_rejects)
+        FTK_TRY(input_rejects_open(&packed->rejects, fd));
+    else
+        input_members_init(&packed->members, fd, true, options->batch != 0, options->content);
     packed->options = *options;
     packed->options.members = &packed->members;
     FTK_TRY(member_seek(packed, 0));
@@ -337,11 +386,15 @@ packed_close(void *reader)
     if (packed == NULL)
         return;
     packed->text->close(packed->reader);
-    input_members_release(&packed->members);
+    if (packed->is_rejects)
+        input_rejects_release(&packed->rejects);
+    else
+        input_members_release(&packed->members);
     if (packed->target != NULL && packed->target->merged == packed->own)
         packed->target->merged = NULL;
     input_columns_free(packed->own);
     ftk_buffer_release(&packed->path);
+    ftk_buffer_release(&packed->origin);
     ftk_buffer_release(&packed->memo);
     ftk_buffer_release(&packed->report);
     ftk_buffer_release(&packed->notes);
@@ -399,7 +452,7 @@ packed_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_
         ftk_status rc = packed->text->next(packed->reader, txn, record_out, id_out);
 
         if (FTK_UNLIKELY(rc != FTK_OK))
-            return member_status(packed, rc);
+            return packed->target->has_bad_row ? rc : member_status(packed, rc);
         if (FTK_LIKELY(*record_out != NULL) || packed->ended)
             return FTK_OK;
         if ((rc = member_advance(packed, txn)) != FTK_OK || packed->ended)
@@ -418,6 +471,16 @@ packed_place(void *reader, const char **unit_out)
         *unit_out = packed->unit;
     }
     return place;
+}
+
+static void
+packed_row(void *reader, struct load_input_row *row_out)
+{
+    const struct packed *packed = reader;
+
+    row_out->origin = (const char *)packed->origin.bytes;
+    if (packed->text->row != NULL)
+        packed->text->row(packed->reader, row_out);
 }
 
 /* The hint is a line, which does not tell the member. */
@@ -439,6 +502,7 @@ const struct input_source_ops input_packed_source = {.recognizes = packed_recogn
                                                      .bind = packed_bind,
                                                      .next = packed_next,
                                                      .place = packed_place,
+                                                     .row = packed_row,
                                                      .skip = packed_skip,
                                                      .report = packed_report,
                                                      .report_json = packed_report_json,

@@ -60,6 +60,9 @@ struct input_source_ops {
      * is also the hint of the position after that row. */
     uint64_t (*place)(void *reader, const char **unit_out);
 
+    /* Optional.  As load_input_row_get.  It leaves *row_out as it is if the row has no text. */
+    void (*row)(void *reader, struct load_input_row *row_out);
+
     /* Optional.  Before the first `next`, pass over as many of the rows before `position` as is
      * cheap, such as whole row groups.  The loader reads and drops the rest. */
     ftk_status (*skip)(void *reader, struct input_position position, uint64_t *rows_out);
@@ -75,13 +78,13 @@ struct input_source_ops {
 
 /* CSV and JSON.  It takes every file that no other source recognizes. */
 extern const struct input_source_ops input_text_source;
-/* The same, compressed or in an archive. */
+/* The same, compressed, in an archive, or in a file of refused rows. */
 extern const struct input_source_ops input_packed_source;
 /* Parquet and Arrow files. */
 extern const struct input_source_ops input_arrow_source;
 /* An Arrow stream in memory: options.frame. */
 extern const struct input_source_ops input_frame_source;
-/* A file or member of any of them, with the columns of options.folders. */
+/* A file or member of any of them, with the columns of options.folders and names_source. */
 extern const struct input_source_ops input_folders_source;
 
 /* Has the path a folder such as year=2025? */

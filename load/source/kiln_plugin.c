@@ -2,11 +2,14 @@
 /* load/source/kiln_plugin.c -- see kiln_plugin.h. */
 #include "load/source/kiln_plugin.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -20,9 +23,9 @@
 
 enum { SOCKET_BYTES = 4 << 20 }; /* the system may allow less */
 
-/* Arrow's libraries take long to load, so the files of a load share a process.  Threads of kilnd do
- * not use this. */
+/* Arrow's libraries take long to load, so the files of a load share a process. */
 static struct load_plugin idle;
+static pthread_mutex_t idle_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static ftk_status
 missing(void)
@@ -33,17 +36,34 @@ missing(void)
                     "which builds the plug-in " PROGRAM " with libparquet from conda-forge");
 }
 
-/* The file of this name in the folder of the running program, if it exists. */
 static bool
-neighbour_find(const char *name, char path_out[PATH_MAX])
+sibling_find(const char *file, const char *folder, const char *name, char path_out[PATH_MAX])
 {
-    const ssize_t size = readlink("/proc/self/exe", path_out, PATH_MAX - strlen(name) - 1);
-    char *slash = size > 0 ? memrchr(path_out, '/', (size_t)size) : NULL;
+    const char *slash = strrchr(file, '/');
 
     if (slash == NULL)
         return false;
-    memcpy(slash + 1, name, strlen(name) + 1);
-    return access(path_out, F_OK) == 0;
+    const int size =
+        snprintf(path_out, PATH_MAX, "%.*s/%s%s", (int)(slash - file), file, folder, name);
+
+    return size < PATH_MAX && access(path_out, F_OK) == 0;
+}
+
+/* The file of this name in the folder of the running program, if it exists.  A binding finds it
+ * from the folder of libkiln-client. */
+static bool
+neighbour_find(const char *name, char path_out[PATH_MAX])
+{
+    char program[PATH_MAX] = "";
+    Dl_info library;
+
+    if (readlink("/proc/self/exe", program, sizeof(program) - 1) > 0 &&
+        sibling_find(program, "", name, path_out))
+        return true;
+    if (dladdr(&idle, &library) == 0 || strstr(library.dli_fname, "/libkiln-client.so") == NULL)
+        return false;
+    return sibling_find(library.dli_fname, "", name, path_out) ||
+           sibling_find(library.dli_fname, "../bin/", name, path_out);
 }
 
 /* Returns an errno. */
@@ -90,10 +110,30 @@ plugin_spawn(int socket, pid_t *pid_out)
     return FTK_FAIL(FTK_IO, "cannot start the plug-in %.150s: %s", words[0], strerror(error));
 }
 
-static void
-idle_stop(void)
+/* Returns the one that was idle before. */
+static struct load_plugin
+idle_exchange(struct load_plugin plugin)
 {
-    load_plugin_stop(&idle, false);
+    pthread_mutex_lock(&idle_mutex);
+    const struct load_plugin before = idle;
+
+    idle = plugin;
+    pthread_mutex_unlock(&idle_mutex);
+    return before;
+}
+
+void
+load_plugin_idle_stop(void)
+{
+    struct load_plugin plugin = idle_exchange((struct load_plugin){0});
+
+    load_plugin_stop(&plugin, false);
+}
+
+static void
+exit_prepare(void)
+{
+    (void)atexit(load_plugin_idle_stop); /* otherwise it ends when its socket closes */
 }
 
 ftk_status
@@ -102,12 +142,10 @@ load_plugin_start(uint64_t memory_bytes, struct load_plugin *plugin_out)
     int sockets[2];
     ftk_status rc;
 
-    *plugin_out = (struct load_plugin){0};
-    if (idle.pid != 0 && idle.memory_bytes == memory_bytes) {
-        *plugin_out = idle;
-        idle = (struct load_plugin){0};
+    *plugin_out = idle_exchange((struct load_plugin){0});
+    if (plugin_out->pid != 0 && plugin_out->memory_bytes == memory_bytes)
         return FTK_OK;
-    }
+    load_plugin_stop(plugin_out, false);
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0)
         return FTK_FAIL(FTK_IO, "cannot start the plug-in: %s", strerror(errno));
     for (size_t i = 0; i < 2; i++)
@@ -124,15 +162,13 @@ load_plugin_start(uint64_t memory_bytes, struct load_plugin *plugin_out)
 void
 load_plugin_stop(struct load_plugin *plugin, bool is_idle)
 {
-    static bool stops_at_exit;
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    if (plugin->pid == 0)
-        return;
-    if (is_idle) {
-        idle_stop();
-        stops_at_exit = stops_at_exit || atexit(idle_stop) == 0;
-        idle = *plugin;
-    } else {
+    if (plugin->pid != 0 && is_idle) {
+        (void)pthread_once(&once, exit_prepare);
+        *plugin = idle_exchange(*plugin);
+    }
+    if (plugin->pid != 0) {
         close(plugin->socket);
         (void)kill(plugin->pid, SIGKILL);
         while (waitpid(plugin->pid, NULL, 0) < 0 && errno == EINTR)

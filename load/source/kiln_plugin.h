@@ -24,6 +24,7 @@ struct load_plugin {
 ftk_status load_plugin_start(uint64_t memory_bytes, struct load_plugin *plugin_out);
 /* End the process.  If it `is_idle`, between two requests, it may be kept for the next file. */
 void load_plugin_stop(struct load_plugin *plugin, bool is_idle);
+void load_plugin_idle_stop(void);
 
 /* Each of these returns the plug-in's own error if it has reported one, or else how it has ended.
  * The caller keeps `descriptor`, which may be -1. */

@@ -175,6 +175,8 @@ input__skip(struct load_input *input, size_t size)
     struct ftk_text text = {input__pending(input).bytes, size};
 
     input->body_place = input__advance(input->body_place, text, input->dialect.line_end);
+    if (input->keeps_preamble)
+        ftk_buffer_add(&input->preamble, text.bytes, size);
     input->body_offset += size;
     input->taken += size;
 }
@@ -324,7 +326,7 @@ rows_hand_over(struct input_chunk *chunk)
 /* Parse until the end of the text, an error, or ROWS_MAX converted records.  After an error
  * chunk->at is still before the record that has it.  FTK_CORRUPT stands for invalid UTF-8. */
 static void
-records_parse(struct input_chunk *chunk, bool surveys)
+rows_parse(struct input_chunk *chunk, bool surveys)
 {
     const struct load_input *input = chunk->input;
     const char *before, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
@@ -372,6 +374,29 @@ out:
         rows_hand_over(chunk);
 }
 
+/* The same, but with options.refuses a survey passes over bad rows.  A conversion stops at one, and
+ * sets chunk->bad_end. */
+static void
+records_parse(struct input_chunk *chunk, bool surveys)
+{
+    chunk->bad_end = NULL;
+    if (!chunk->input->options.refuses) {
+        rows_parse(chunk, surveys);
+        return;
+    }
+    for (bool is_first = true;; is_first = false) {
+        if (is_first || input__has_bad_bytes(chunk, chunk->at))
+            chunk->valid_size = offset_of(chunk, chunk->at) +
+                                ftk_utf8_prefix(chunk->at, (size_t)(chunk->end - chunk->at));
+        rows_parse(chunk, surveys);
+        chunk->bad_end = input__bad_row_end(chunk);
+        if (chunk->bad_end == NULL || !surveys)
+            return;
+        FTK_ASSERT(chunk->bad_end > chunk->at);
+        chunk->at = chunk->bad_end;
+    }
+}
+
 static void
 chunk_parse(struct input_chunk *chunk)
 {
@@ -409,7 +434,7 @@ chunk_reset(struct input_chunk *chunk)
             ftk_buffer_release(buffers[i]);
         ftk_buffer_clear(buffers[i]);
     }
-    chunk->at = chunk->end = chunk->start = chunk->fault = NULL;
+    chunk->at = chunk->end = chunk->start = chunk->fault = chunk->bad_end = NULL;
     chunk->row_count = chunk->rows_given = 0;
     chunk->records = 0;
     chunk->cause = INPUT_CAUSE_NONE;
@@ -757,7 +782,7 @@ input__rewind(struct load_input *input)
     ftk_status rc = FTK_OK;
 
     chunks_stop(input);
-    input->consuming = false;
+    input->consuming = input->is_at_bad_row = false;
     input->fed_any = input->fed_all = input->array_closed = false;
     input->current = 0;
     input->place = input->body_place;
@@ -808,6 +833,17 @@ has_misfit(const struct input_fields *fields)
     return false;
 }
 
+/* The error of the bad row at which the chunk has stopped.  The caller knows its line. */
+static ftk_status
+bad_row_return(struct load_input *input, const struct input_chunk *chunk)
+{
+    input->is_at_bad_row = input->target->has_bad_row = true;
+    if (chunk->error.status == FTK_CORRUPT)
+        return input__not_utf8(input, *chunk->fault);
+    ftk_error_set(&chunk->error);
+    return chunk->error.status;
+}
+
 /* Make more rows available, after all of the current ones were returned. */
 static ftk_status
 rows_advance(struct load_input *input, kiln_txn *txn)
@@ -815,8 +851,14 @@ rows_advance(struct load_input *input, kiln_txn *txn)
     struct input_chunk *chunk = &input->chunks[input->current];
     bool unbound = input->consuming && chunk->error.status == FTK_WOULDBLOCK;
     ftk_status rc = FTK_OK;
+    const bool has_bad_row = input->consuming && chunk->bad_end != NULL;
 
-    if (unbound || (input->consuming && chunk->row_count == ROWS_MAX)) {
+    if (has_bad_row && !input->is_at_bad_row)
+        return bad_row_return(input, chunk);
+    if (has_bad_row)
+        chunk->at = chunk->bad_end;
+    input->is_at_bad_row = false;
+    if (unbound || has_bad_row || (input->consuming && chunk->row_count == ROWS_MAX)) {
         const char *at = chunk->at;
 
         FTK_TRY(input__evidence_merge(input, chunk));
@@ -892,14 +934,29 @@ out:
     return rc;
 }
 
-uint64_t
-load_input_line(struct load_input *input)
+/* Of the last record, in the current chunk. */
+static size_t
+record_offset(const struct load_input *input)
 {
     const struct input_chunk *chunk = &input->chunks[input->current];
     const size_t *offsets = (const void *)chunk->offsets.bytes;
 
+    if (input->is_at_bad_row)
+        return offset_of(chunk, chunk->start);
     if (input->is_in_block)
-        return input__locate(input, offsets[chunk->block.taken - 1]).line;
+        return offsets[chunk->block.taken - 1];
     FTK_ASSERT(chunk->rows_given > 0);
-    return input__locate(input, row_at(chunk, chunk->rows_given - 1)->offset).line;
+    return row_at(chunk, chunk->rows_given - 1)->offset;
+}
+
+uint64_t
+load_input_line(struct load_input *input)
+{
+    return input__locate(input, record_offset(input)).line;
+}
+
+void
+load_input_row_get(struct load_input *input, struct load_input_row *row_out)
+{
+    input__row_show(input, record_offset(input), row_out);
 }

@@ -538,6 +538,8 @@ input__csv_record(struct input_chunk *chunk)
     rc = row_find(chunk, &split);
     if (rc != FTK_OK || chunk->start == NULL)
         return rc;
+    if (FTK_UNLIKELY(input__has_bad_bytes(chunk, chunk->at)))
+        return FTK_OK; /* the caller reports that, and the row leaves no evidence */
     if (!count_fits(input, &split))
         return count_refuse(chunk, &split);
     if (input__verifies(chunk) && (rc = input__row_verify(chunk, &split)) != FTK_OK)

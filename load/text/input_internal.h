@@ -300,6 +300,7 @@ struct input_chunk {
     struct load_preparer *preparer; /* owned; may be NULL */
     struct ftk_buffer prepared;     /* what it has made of `rows` */
     struct ftk_error error;
+    const char *bad_end;     /* of the row with that error, if the next one can be parsed */
     struct input_place span; /* of the end, if the text started at line 1, column 1 */
 };
 
@@ -350,6 +351,20 @@ ftk_status input__survey(struct load_input *input);
 /* Stop all threads, and go back to the first record. */
 ftk_status input__rewind(struct load_input *input);
 void input__chunks_release(struct load_input *input);
+
+/* ---- single rows (input_rows.c) -------------------------------------------------------------- */
+
+/* The end of the row that has chunk->error, or NULL if it is not certain where the next begins. */
+const char *input__bad_row_end(struct input_chunk *chunk);
+/* Describe the row at an offset of the current chunk. */
+void input__row_show(struct load_input *input, size_t offset, struct load_input_row *row_out);
+
+/* Whether the text up to `at` has bytes that are not UTF-8. */
+static inline bool
+input__has_bad_bytes(const struct input_chunk *chunk, const char *at)
+{
+    return at > (const char *)chunk->text.bytes + chunk->valid_size;
+}
 
 /* ---- CSV (input_csv.c, input_irregular.c) ---------------------------------------------------- */
 
@@ -710,8 +725,10 @@ struct load_input {
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
     bool typed_header;        /* it has values such as numbers or dates, so it may be data */
     bool header_quoted;
-    bool is_table;     /* the JSON is one value, and is rewritten without an option */
-    uint64_t surveyed; /* records */
+    bool is_table;              /* the JSON is one value, and is rewritten without an option */
+    uint64_t surveyed;          /* records */
+    bool keeps_preamble;        /* input__skip adds to it */
+    struct ftk_buffer preamble; /* load_input_row.header */
 
     /* During a pass, these belong to the thread that has set is_reading. */
     struct ftk_decoder decoder;
@@ -733,7 +750,8 @@ struct load_input {
     struct records_blocks blocks;
     size_t chunk_count; /* 0: no pass is running */
     uint64_t submitted;
-    bool is_in_block; /* the last record that was returned */
+    bool is_in_block;   /* the last record that was returned */
+    bool is_at_bad_row; /* the error of the current chunk was returned as that of one row */
     size_t chunk_bytes, current;
     bool consuming;
     struct input_place place, cursor; /* of the current chunk, and of cursor_offset in it */

@@ -704,6 +704,19 @@ element_seek(struct input_chunk *chunk, struct ftk_json_scan *json, bool *more_o
     return FTK_OK;
 }
 
+/* A malformed record that the load passes over must add no field and no evidence. */
+static ftk_status
+screened_read(struct parser *parser)
+{
+    const char *start = parser->json.at;
+    const ftk_status rc = input__json_skip(&parser->json, &parser->chunk->unescaped);
+
+    if (rc != FTK_OK || input__has_bad_bytes(parser->chunk, parser->json.at))
+        return rc;
+    parser->json.at = start;
+    return object_read(parser, OBJECT_RECORD);
+}
+
 ftk_status
 input__json_record(struct input_chunk *chunk)
 {
@@ -721,7 +734,9 @@ input__json_record(struct input_chunk *chunk)
     if (!more || (!array && parser.json.at == chunk->end))
         goto out;
     chunk->start = parser.json.at;
-    if (first == '{')
+    if (first == '{' && FTK_UNLIKELY(chunk->input->options.refuses))
+        rc = screened_read(&parser);
+    else if (first == '{')
         rc = object_read(&parser, OBJECT_RECORD);
     else if (chunk->first && chunk->records == 0 && !array)
         rc = FTK_FAIL(FTK_INVALID,

@@ -179,6 +179,12 @@ text_place(void *reader, const char **unit_out)
     return load_input_line(reader);
 }
 
+static void
+text_row(void *reader, struct load_input_row *row_out)
+{
+    load_input_row_get(reader, row_out);
+}
+
 /* A row of CSV starts a line, so the lines above the last stored row need no parsing. */
 static ftk_status
 text_skip(void *reader, struct input_position position, uint64_t *rows_out)
@@ -248,6 +254,7 @@ const struct input_source_ops input_text_source = {.chosen = text_chosen,
                                                    .bind = text_bind,
                                                    .next = text_next,
                                                    .place = text_place,
+                                                   .row = text_row,
                                                    .skip = text_skip,
                                                    .report = text_report,
                                                    .report_json = text_report_json,

@@ -174,6 +174,7 @@ state_release(struct load_input *input)
     ftk_buffer_release(&input->columns);
     ftk_buffer_release(&input->order);
     ftk_buffer_release(&input->notes);
+    ftk_buffer_release(&input->preamble);
 }
 
 static void
@@ -224,7 +225,12 @@ input__attempt(struct load_input *input, const struct input_attempt *attempt)
     FTK_TRY(foreign_refuse(input__pending(input)));
     limit_choose(input);
     FTK_TRY(lines_skip(input));
+    input->keeps_preamble = input->options.refuses;
     FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
+    input->keeps_preamble = false;
+    if (input->options.first_line != 0)
+        input->body_place.line = input->options.first_line;
+    FTK_TRY(ftk_buffer_status(&input->preamble));
     FTK_TRY(ftk_buffer_status(&input->notes));
     FTK_TRY(input__types_declare(input));
     if (!attempt->surveyed)

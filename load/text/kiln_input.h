@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "ftk/status.h"
+#include "ftk/text.h"
 #include "kiln.h"
 #include "load/base/load_fit.h"
 
@@ -50,6 +51,8 @@ struct load_input_options {
     bool has_folders; /* so may its path */
     const char *name; /* of the file, or NULL; the text reader does not use it */
     const char *folders;             /* the path, for input_folders_source */
+    const char *origin;              /* the path, with that of a member; "-" for standard input */
+    bool names_source;               /* input_folders_source adds the origin and the line */
     struct kiln_arrow_reader *frame; /* for input_frame_source */
     /* If not NULL, read this member of the input.  Otherwise a second member is an error. */
     struct input_members *members;
@@ -74,6 +77,8 @@ struct load_input_options {
     bool fields_name; /* `fields` names the columns, whatever the first row has */
     bool skip_given;  /* skip `skip` lines instead of detecting title rows */
     uint64_t skip;
+    uint64_t first_line;       /* if not 0, the number of the line after the header */
+    bool refuses;              /* a bad row need not end the read: see load_input_next */
     uint64_t record_bytes_max; /* 0: the default */
     uint64_t batch;            /* if not 0, so many records of a pipe never wait for later ones */
     size_t threads;
@@ -107,12 +112,21 @@ ftk_status load_input_bind(struct load_input *input, kiln_txn *txn, struct load_
 /*
  * The next record, borrowed until the next call, or NULL at the end.  *id_out is 0 if the record
  * has no "$id".  Fields that the survey has not seen are defined in `txn`.  After an error the
- * reader can only be closed.
+ * reader can only be closed, unless it has set target->has_bad_row.  The error is then that of one
+ * row, which the survey has ignored, and which counts as the last record.
  */
 ftk_status load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **record_out,
                            uint64_t *id_out);
 /* The line on which the last record began.  In JSON whose orient is not "records", its number. */
 uint64_t load_input_line(struct load_input *input);
+/* A row as the input has it, without its line end.  It is borrowed until the next row. */
+struct load_input_row {
+    const char *origin;
+    bool is_csv;
+    struct ftk_text header; /* of CSV: the lines above the first row, if options.refuses */
+    struct ftk_text text;
+};
+void load_input_row_get(struct load_input *input, struct load_input_row *row_out);
 /* What load_input_line counts: "line" or "record". */
 const char *load_input_line_unit(const struct load_input *input);
 

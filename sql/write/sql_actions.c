@@ -34,6 +34,8 @@ is_deferred(const struct sql_reference *reference)
 {
     kiln_sql *sql = reference->child->sql;
 
+    if (sql->isolates_row)
+        return false;
     if (sql->is_loading && reference->parent == reference->child)
         return true;
     return reference->deferred || defers_all(sql);

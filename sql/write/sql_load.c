@@ -43,6 +43,7 @@ struct sql_load {
     kiln_record *record;
     kiln_item *row; /* for each column */
     bool is_plain, checks_unique, has_checks;
+    bool isolates;
     int64_t key_next; /* that SQL would choose; 0: not known */
     int64_t key_max;  /* of the direct rows */
     uint8_t *form;
@@ -250,6 +251,12 @@ refers_to_itself(struct sql_table *table)
         if (sqlite3_stricmp(table->rules->parents[i].parent_name, table->name) == 0)
             return true;
     return false;
+}
+
+static void
+load_isolate(struct sql_load *load)
+{
+    load->isolates = true;
 }
 
 static uint32_t
@@ -478,8 +485,9 @@ statement_run(struct sql_load *load, enum verb verb, kiln_datum rowid, uint64_t 
                                                     load->values, count, changes_out));
     SQL_TRY(kiln_sql_start(statement->compiled, load->values, count));
     load->sql->is_loading = true;
+    load->sql->isolates_row = load->isolates;
     rc = kiln_sql_step(statement->compiled, NULL);
-    load->sql->is_loading = false;
+    load->sql->is_loading = load->sql->isolates_row = false;
     rc = rc == KILN_NOTFOUND ? KILN_OK : rc;
     *changes_out = kiln_sql_changes(statement->compiled);
 out:
@@ -808,6 +816,7 @@ kiln_sql_load_calls(void)
     static const struct sql_load_calls calls = {.open = load_open,
                                                 .close = load_close,
                                                 .use = kiln_sql_use,
+                                                .isolate = load_isolate,
                                                 .needs = load_needs,
                                                 .key = load_key,
                                                 .declared = load_declared,

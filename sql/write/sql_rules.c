@@ -433,7 +433,7 @@ sql_row_violates(struct sql_row *row, int action)
 {
     kiln_sql *sql = row->sql;
 
-    if (action == SQLITE_FAIL || action == SQLITE_ROLLBACK)
+    if ((action == SQLITE_FAIL || action == SQLITE_ROLLBACK) && !sql->isolates_row)
         sql->action = action;
     if (action == SQLITE_IGNORE) {
         row->skipped = true;

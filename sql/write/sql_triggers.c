@@ -602,6 +602,8 @@ raise_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     const unsigned char *message = argc > 1 ? sqlite3_value_text(argv[1]) : NULL;
     int action = sql->depth > 0 && argc > 0 ? sqlite3_value_int(argv[0]) : SQLITE_ABORT;
 
+    if (sql->isolates_row && action != SQLITE_IGNORE)
+        action = SQLITE_ABORT;
     (void)sql_violation(sql, SQLITE_CONSTRAINT_TRIGGER, action != SQLITE_ABORT ? action : 0, "%s",
                         message != NULL ? (const char *)message : "");
     sql->reported = true;

@@ -18,6 +18,7 @@ cases node_targets.js
 cases node_attached.js
 cases node_sharing.js
 cases node_watch.js
+cases node_load_files.js
 cases node_storage.js
 one_case run_node "$here/node_model.js"
 

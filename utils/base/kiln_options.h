@@ -80,6 +80,7 @@ UTILS_OPTION(LONG_ROWS, "long-rows", NULL,
              "store cells past the last column in the field \"surplus\"")
 UTILS_OPTION(LOST_LOG, "lost-log", "DIR", "log directory of the lost database")
 UTILS_OPTION(MAX_RECORD, "max-record", "SIZE", "refuse a longer line, row or JSON record (64M)")
+UTILS_OPTION(MAX_REJECTS, "max-rejects", "N", "with --rejects, stop after this many rows (1000)")
 UTILS_OPTION(MEMBER, "member", "PATH", "the records are in this JSON member, such as data.items")
 UTILS_OPTION(MEMORY, "memory", NULL, "use a temporary in-memory database")
 UTILS_OPTION(NEW_IDS, "new-ids", NULL, "ignore the ids of the input, and choose new ones")
@@ -115,6 +116,7 @@ UTILS_OPTION(RAW_TEXT, "raw-text", NULL, "CSV without the ' that guards a formul
 UTILS_OPTION(READ_ONLY, "read-only", NULL, "open read-only, without blocking writers")
 UTILS_OPTION(READ_REPLICA, "read-replica", NULL, "the new members never vote or lead")
 UTILS_OPTION(REDIS, "redis", NULL, "back up only the Redis data and the users of a cluster")
+UTILS_OPTION(REJECTS, "rejects", "FILE", "list each bad row in this new file, and continue")
 UTILS_OPTION(REPLACE, "replace", NULL, "replace the record or value if its id or key exists")
 UTILS_OPTION(RESTART, "restart", NULL, "load the files from their start, even if they were loaded")
 UTILS_OPTION(RETRAIN, "retrain", NULL, "train a new dictionary on the present values")
@@ -129,6 +131,7 @@ UTILS_OPTION(SINCE, "since", "FILE", "incremental: only the pages changed since 
 UTILS_OPTION(SKIP, "skip", "N", "skip this many lines first (detected title rows)")
 UTILS_OPTION(SNAPSHOT, "snapshot", NULL,
              "read all partitions at one instant; for watch, begin with the contents")
+UTILS_OPTION(SOURCE_COLUMNS, "source-columns", NULL, "add the columns source_file and source_line")
 UTILS_OPTION(STALE, "stale", NULL, "accept an older state: the last checkpoint, or any replica")
 UTILS_OPTION(THREADS, "threads", "N", "threads that compress (4) or convert records (one per CPU)")
 UTILS_OPTION(THROUGH, "through", "KEY", "only keys up to and including this one")

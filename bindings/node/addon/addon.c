@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REVISION = 4 }; /* of the calls; kiln_addon.js refuses another one */
+enum { REVISION = 5 }; /* of the calls; kiln_addon.js refuses another one */
 
 struct addon *
 addon_enter(napi_env env, napi_callback_info info, size_t count, napi_value *argv)

@@ -53,7 +53,7 @@
     X(kiln_client_transact) X(kiln_client_where) X(kiln_client_feed_close) \
     X(kiln_client_feed_position) X(kiln_client_watch_open) X(kiln_client_watch_page) \
     X(kiln_client_rows_open) X(kiln_client_rows_next) X(kiln_client_rows_keep) \
-    X(kiln_client_rows_close) X(kiln_client_sql_keep)
+    X(kiln_client_rows_close) X(kiln_client_sql_keep) X(kiln_client_load_files)
 
 struct addon_library {
 #define ADDON_MEMBER(name) __typeof__(name) *(name);

@@ -36,9 +36,11 @@ enum operation {               /* its handle, and its values */
                  WATCH_STOP,   /* a feed, whose job it cancels */
                  ROWS_OPEN,    /* a client; words */
                  ROWS_NEXT,    /* rows */
-                 KEEP          /* a cursor or rows */
+                 KEEP,         /* a cursor or rows */
+                 LOAD_FILES,   /* a client; a number, the count of paths, the container, words */
+                 LOAD_POLL     /* none; that number, should the load stop? */
 };
-enum { SHORT_ARRAY_MAX = 64 };
+enum { SHORT_ARRAY_MAX = 64, PROGRESS_NUMBERS = 4 };
 enum { STACK_BYTES = 8 << 20 }; /* SQLite's recursion needs as much as in a main thread */
 
 struct handle {
@@ -61,12 +63,14 @@ struct job {
     pthread_t thread;
     bool is_joined;
     atomic_bool is_stopped;
+    _Atomic uint64_t progress[PROGRESS_NUMBERS]; /* of LOAD_FILES */
 
     kiln_status status;
     int os_errno;
     char *message;
     kiln_reply *reply;
     uint32_t count;
+    kiln_client_files *files;
     struct handle opened;
 };
 
@@ -175,6 +179,43 @@ watch_open(struct job *job)
     return status;
 }
 
+static int
+progress_keep(void *context, int is_storing, uint64_t bytes_done, uint64_t bytes_total,
+              uint64_t records)
+{
+    const uint64_t numbers[PROGRESS_NUMBERS] = {is_storing != 0, bytes_done, bytes_total, records};
+    struct job *job = context;
+
+    for (size_t i = 0; i < PROGRESS_NUMBERS; i++)
+        job->progress[i] = numbers[i];
+    return atomic_load(&job->is_stopped);
+}
+
+static kiln_status
+files_load(struct job *job)
+{
+    const kiln_datum *values = job->values.datums;
+    const size_t count = job->values.count - 3;
+    const char **words = (const char **)malloc((count + 1) * sizeof(*words));
+    kiln_client_files *files = job->files = calloc(1, sizeof(*files));
+    kiln_status status = KILN_NOMEM;
+
+    if (words != NULL && files != NULL) {
+        for (size_t i = 0; i < count; i++)
+            words[i] = values[3 + i].data;
+        files->container = values[2].data;
+        files->words = words;
+        files->path_count = (size_t)values[1].integer;
+        files->word_count = count;
+        files->progress = progress_keep;
+        files->context = job;
+        status = job->addon->lib.kiln_client_load_files(job->handle.client, &job->options, files);
+        job->message = status != KILN_OK ? strdup(files->text) : NULL;
+    }
+    free((void *)words);
+    return status;
+}
+
 static kiln_status
 operation_run(struct job *job, kiln_client_batch **batch_out)
 {
@@ -206,7 +247,9 @@ operation_run(struct job *job, kiln_client_batch **batch_out)
     case WATCH_PAGE:
         return lib->kiln_client_watch_page(job->handle.feed, job->options.timeout_ms, NULL,
                                            &job->reply);
-    case WATCH_STOP: return KILN_OK;
+    case WATCH_STOP:
+    case LOAD_POLL: return KILN_OK;
+    case LOAD_FILES: return files_load(job);
     case ROWS_NEXT: return lib->kiln_client_rows_next(job->handle.rows, &job->reply);
     case KEEP:
         if (job->handle.rows != NULL)
@@ -225,7 +268,8 @@ job_run(struct job *job)
     kiln_client_batch *batch = NULL;
 
     job->status = operation_run(job, &batch);
-    if (job->status != KILN_OK && lib->kiln_client_error()->status == job->status) {
+    if (job->status != KILN_OK && job->message == NULL &&
+        lib->kiln_client_error()->status == job->status) {
         job->message = strdup(lib->kiln_client_error()->text);
         job->os_errno = lib->kiln_client_error()->os_errno;
     }
@@ -350,6 +394,46 @@ rows_convert(struct job *job)
     return addon_call(addon, addon->pack, 3, parts);
 }
 
+static napi_value
+progress_convert(const struct job *job)
+{
+    napi_value numbers[PROGRESS_NUMBERS];
+
+    for (size_t i = 0; i < PROGRESS_NUMBERS; i++)
+        numbers[i] = addon_number(job->addon->env, (double)job->progress[i]);
+    return addon_call(job->addon, job->addon->pack, PROGRESS_NUMBERS, numbers);
+}
+
+/* The progress of the load that LOAD_POLL names, or nothing if that has no thread. */
+static napi_value
+load_poll(const struct job *poll)
+{
+    const struct addon *addon = poll->addon;
+    const kiln_datum *values = poll->values.datums;
+
+    for (struct addon_link *at = addon->jobs.next; at != &addon->jobs; at = at->next) {
+        struct job *job = (struct job *)at;
+
+        if (job->operation != LOAD_FILES || job->values.datums[0].integer != values[0].integer)
+            continue;
+        if (values[1].integer != 0)
+            atomic_store(&job->is_stopped, true);
+        return progress_convert(job);
+    }
+    return NULL;
+}
+
+static napi_value
+loaded_convert(const struct job *job)
+{
+    const struct addon *addon = job->addon;
+    napi_value parts[] = {addon_number(addon->env, (double)job->files->records),
+                          addon_number(addon->env, (double)job->files->rejected),
+                          addon_text(addon->env, job->files->text), progress_convert(job)};
+
+    return parts[3] != NULL ? addon_call(addon, addon->pack, 4, parts) : NULL;
+}
+
 /* The reply of a split has the errors of its parts. */
 static napi_value
 job_result(struct job *job)
@@ -369,6 +453,10 @@ job_result(struct job *job)
 
         return parts[0] != NULL ? addon_call(addon, addon->pack, 2, parts) : NULL;
     }
+    if (job->operation == LOAD_FILES)
+        return loaded_convert(job);
+    if (job->operation == LOAD_POLL)
+        return load_poll(job);
     if (job->operation == PARTITIONS)
         return addon_number(addon->env, job->count);
     return job->reply != NULL ? reply_convert(addon, job->reply, false) : opened_adopt(job);
@@ -385,6 +473,7 @@ job_free(struct job *job)
         napi_delete_reference(job->addon->env, job->callback);
     addon_values_free(&job->values);
     free(job->message);
+    free(job->files);
     free(job);
 }
 

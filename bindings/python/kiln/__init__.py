@@ -33,6 +33,7 @@ from ._library import (BadSecretError, CanceledError, ConflictError, ConstraintE
                        InDoubtError, InternalError, InUseError, InvalidError, NoMemoryError,
                        NoSpaceError, NotFoundError, NotLeaderError, ReadOnlyError, StateError,
                        TimedOutError, TooBigError, UnsupportedError, VersionError)
+from ._load_files import Loaded, LoadProgress
 from ._receipts import Receipt
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
@@ -47,6 +48,7 @@ __all__ = [
     "ExistsError", "Expiry", "ExpiryCount", "FailedError", "ForeignError", "GapError", "Group",
     "GroupInfo", "InternalError",
     "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
+    "Loaded", "LoadProgress",
     "Loader", "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node",
     "NotFoundError", "NotLeaderError", "Page", "Part", "Patch", "Place", "Range", "ReadOnlyError",
     "Receipt",

@@ -43,7 +43,7 @@ def opened(data: ArrowData) -> Iterator[ct.c_void_p]:
         given.array = _capsule_pointer(array, b"arrow_array")
     else:
         raise TypeError(f"cannot load a {type(data).__name__}: it has neither "
-                        "__arrow_c_stream__ nor __arrow_c_array__")
+                        "__arrow_c_stream__ nor __arrow_c_array__; load_files() takes a path")
     try:
         check(lib.kiln_arrow_open(ct.byref(given), ct.byref(reader)))
         yield reader

@@ -23,6 +23,7 @@ from ._exit import watch_forked_child
 from ._json import from_json, to_json
 from ._library import (Bytes, Error, ExistsError, InvalidError, NotFoundError, Path,
                        as_name, as_path, lib, milliseconds, sized, unsigned)
+from ._load_files import Loaded, LoadOption, LoadProgress, Paths, load_files
 from ._secret import Secret, native_secret
 from ._sql import Parameters, Rows
 from ._watch import Watcher
@@ -212,6 +213,19 @@ class Client:
         """
         with opened(data) as reader:
             return self._handle.call(send, self, container, reader)
+
+    def load_files(self, container: str, paths: Paths, *,
+                   progress: Callable[[LoadProgress], object] | None = None,
+                   **options: LoadOption) -> Loaded:
+        """Load files, folders or patterns as `kiln record load` does, with its options.
+
+        Write `date_format="dmy"` for --date-format dmy, and `short_rows=True` for --short-rows.
+        An exception of `progress` or a signal handler stops the load.  The same call continues it.
+        """
+        if self._handle.database is not None:
+            self._handle.database.prepare_to_write()
+        return self._handle.call(load_files, self._call, as_name(container), paths, progress,
+                                 options)
 
     def add(self, container: str, record: Values, id: int | None = None) -> int:
         """Add a record, and return its id."""

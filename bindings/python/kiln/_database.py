@@ -28,6 +28,7 @@ from ._indexes import Index, Part
 from ._library import (Callbacks, CanceledError, ConflictError, CorruptError, NotFoundError, Path,
                        Progress, ReadOnlyError, StateError, address, as_name, as_path, check,
                        decode, found, interrupts, lib, milliseconds, number, sized, unsigned)
+from ._load_files import Loaded, LoadOption, LoadProgress, Paths
 from ._receipts import Receipt
 from ._records import Container
 from ._secret import Secret, native_secret
@@ -451,6 +452,14 @@ class Database:
             return client.watch(*sources, position=position, snapshot=snapshot, old=old, wait=wait)
         finally:
             client._handle.close()  # it is freed with the watcher
+
+    def load_files(self, container: str, paths: Paths, *,
+                   progress: Callable[[LoadProgress], object] | None = None,
+                   **options: LoadOption) -> Loaded:
+        """As Client.load_files().  It runs transactions of its own."""
+        from ._client import connect  # that module imports this one
+        with connect(self) as client:
+            return client.load_files(container, paths, progress=progress, **options)
 
     def wait_for_index(self, name: str, *, timeout: float | None = None,
                        progress: Progress | None = None) -> None:

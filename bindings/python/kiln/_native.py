@@ -279,6 +279,24 @@ class kiln_client_call(ct.Structure):
     ]
 
 
+kiln_client_files_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_int, ct.c_uint64, ct.c_uint64,
+    ct.c_uint64)
+
+
+class kiln_client_files(ct.Structure):
+    _fields_ = [
+        ("container", ct.c_char_p),
+        ("words", ct.c_void_p),
+        ("path_count", ct.c_size_t),
+        ("word_count", ct.c_size_t),
+        ("progress", kiln_client_files_progress),
+        ("context", ct.c_void_p),
+        ("records", ct.c_uint64),
+        ("rejected", ct.c_uint64),
+        ("text", ct.c_char * 16384),
+    ]
+
+
 class kiln_client_loading(ct.Structure):
     _fields_ = [
         ("container", ct.c_char_p),
@@ -951,6 +969,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_client_feed_close": (None, [ct.c_void_p]),
     "kiln_client_feed_position": (ct.c_char_p, [ct.c_void_p]),
     "kiln_client_load": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_load_files": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_abort": (None, [ct.c_void_p]),
     "kiln_client_loader_add": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_client_loader_flush": (ct.c_int, [ct.c_void_p]),
@@ -1202,16 +1221,17 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 OPTIONAL = {"kiln_client_attach", "kiln_client_batch_free", "kiln_client_batch_new",
     "kiln_client_batch_words", "kiln_client_close", "kiln_client_create", "kiln_client_db_release",
     "kiln_client_db_use", "kiln_client_drop", "kiln_client_error", "kiln_client_feed_close",
-    "kiln_client_feed_position", "kiln_client_load", "kiln_client_loader_abort",
-    "kiln_client_loader_add", "kiln_client_loader_flush", "kiln_client_loader_open",
-    "kiln_client_open", "kiln_client_partitions", "kiln_client_pragmas", "kiln_client_query_arrow",
-    "kiln_client_reply_free", "kiln_client_rows_close", "kiln_client_rows_keep",
-    "kiln_client_rows_next", "kiln_client_session_close", "kiln_client_session_open",
-    "kiln_client_split", "kiln_client_sql_close", "kiln_client_sql_keep", "kiln_client_transact",
-    "kiln_client_watch_open", "kiln_client_watch_page", "kiln_client_where", "kiln_node_add",
-    "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
-    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote",
-    "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
+    "kiln_client_feed_position", "kiln_client_load", "kiln_client_load_files",
+    "kiln_client_loader_abort", "kiln_client_loader_add", "kiln_client_loader_flush",
+    "kiln_client_loader_open", "kiln_client_open", "kiln_client_partitions", "kiln_client_pragmas",
+    "kiln_client_query_arrow", "kiln_client_reply_free", "kiln_client_rows_close",
+    "kiln_client_rows_keep", "kiln_client_rows_next", "kiln_client_session_close",
+    "kiln_client_session_open", "kiln_client_split", "kiln_client_sql_close",
+    "kiln_client_sql_keep", "kiln_client_transact", "kiln_client_watch_open",
+    "kiln_client_watch_page", "kiln_client_where", "kiln_node_add", "kiln_node_add_read_replica",
+    "kiln_node_close", "kiln_node_db", "kiln_node_db_drop", "kiln_node_db_import",
+    "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote", "kiln_node_info",
+    "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
     "kiln_node_reload", "kiln_node_remove", "kiln_sql_classify", "kiln_sql_find",
     "kiln_sql_load_calls", "kiln_sql_state_flags", "kiln_sql_state_is_named", "kiln_sql_state_new",
     "kiln_sql_state_release", "kiln_sql_text_writes", "kiln_sql_traits", "kiln_sql_verb_of",

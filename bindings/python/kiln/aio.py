@@ -360,6 +360,7 @@ class Client(_Resource):
     transact = _awaitable(_client.Client.transact)
     split = _awaitable(_client.Client.split)
     load = _awaitable(_client.Client.load)
+    load_files = _awaitable(_client.Client.load_files)
     add = _awaitable(_client.Client.add)
     put = _awaitable(_client.Client.put)
     patch = _awaitable(_client.Client.patch)
