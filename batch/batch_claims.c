@@ -289,7 +289,7 @@ change_apply(struct batch_step *step, kiln_coll coll, const struct partition_cla
         rc = kiln_put(step->txn, coll, claim, PARTITION_CLAIM_KEY_BYTES, claim->id,
                       sizeof(claim->id), KILN_PUT_INSERT);
         if (rc != FTK_EXISTS)
-            return rc;
+            goto out;
     }
     FTK_TRY(holder_read(step, coll, claim, &holder));
     if (!claim->takes && holder == id)
