@@ -356,7 +356,8 @@ rm -rf golden/* db
 tar -xzf "$KILN_SRC/tests/golden/marks2/borrowed.tar.gz"
 printf 'k,t\na,b\n' >golden/x00
 printf 'c%s,d\n' {1..7} >golden/x01
-"$kiln" record load db c golden >out.txt 2>err.txt && fault "a file is continued under another header"
+"$kiln" record load db c golden --skip 0 >out.txt 2>err.txt &&
+    fault "a file is continued under another header"
 says err.txt 'its first 5 records are not those that are stored'
 run 0 record load db c golden --fields k,t
 run 0 sql db 'SELECT group_concat(k) AS keys FROM c'
