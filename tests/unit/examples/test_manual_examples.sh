@@ -56,7 +56,8 @@ expect console docs/tasks/expiring.md
 
 # A sanitized library cannot be loaded by a plain interpreter.
 if [ -z "${KILN_SANITIZE:-}" ]; then
-    for page in docs/tasks/{keys,many-writers,using-records,searching-text,using-partitions,following}.md; do
+    for page in docs/tasks/{keys,many-writers,using-records,searching-text,following}.md \
+        docs/reference/partitions.md; do
         expect python "$page"
     done
     # Debian's Python has the ORMs.
