@@ -57,6 +57,7 @@ include mk/objects.mk
 include mk/follow.mk
 include mk/python.mk
 include mk/node.mk
+include mk/rust.mk
 include mk/deps.mk
 include mk/packages.mk
 include mk/docs.mk
@@ -74,6 +75,7 @@ help:
 	@echo '  seaweed             install SeaweedFS, the S3 server of the tests, from conda-forge in SEAWEED_PREFIX'
 	@echo '  install, uninstall  set PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo '  wheel, npm, deb     packages, in $(PACKAGES)'
+	@echo '  crate               the Rust package with the sources of libkiln, in $(PACKAGES)'
 	@echo '  docs                the manual as a site with search, in $(BUILD)/docs/site'
 	@echo '  dist, clean         write a source archive; remove $(BUILD)'
 	@echo 'Try:'
@@ -84,6 +86,7 @@ help:
 	@echo '  test-long           all suites at full size, with a new seed'
 	@echo '  NAME.run            one test, such as tests/unit/ftk/test_ftk_base.run'
 	@echo '  test-node           only the tests of the Node binding'
+	@echo '  test-rust           only the tests of the Rust crate, with clippy and rustfmt'
 	@echo '  test-aarch64        the unit tests of the engine and SQL under qemu; AARCH64_TESTS selects some'
 	@echo '  test-packages       install and run each kind of package; WAYS selects some'
 	@echo '  asan, tsan          the tests under ASan and UBSan; under TSan'
@@ -111,6 +114,7 @@ help:
 	@echo '  bench-client        a get through the client on a directory, and through kiln.h'
 	@echo '  bench-sql           TPC-H and short statements, against SQLite'
 	@echo '  bench-node          the Node binding, against better-sqlite3'
+	@echo '  bench-rust          the Rust crate, against the same loops in C'
 	@echo '  bench-shapes        the statements that ORMs write, against sqlite3; BENCH_ARGS=--help'
 	@echo '  bench-connect       a connection for each request from Python, against sqlite3; BENCH_ARGS=--help'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'

@@ -7,15 +7,21 @@ DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-
               libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
               libmicrohttpd-dev libzstd-dev libpcre2-dev libpython3-dev libarchive-dev libexpat1-dev \
               $(if $(wildcard /usr/include/*/curl/curl.h),,libcurl4-openssl-dev)
+# The part of them that libkiln alone needs.
+DEPS_LIBRARY := gcc make binutils libc6-dev libaio-dev libxxhash-dev libutf8proc-dev zlib1g-dev \
+              libjansson-dev libzstd-dev libssl-dev
 # Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
 DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
+# Debian 12 also has a later Rust, whose packages conflict with these.
+DEPS_RUST  := librust-tokio-dev $(if $(wildcard /var/lib/dpkg/info/rustc-web.list), \
+              cargo-web rust-web-clippy rustfmt-web,rustc cargo rust-clippy rustfmt)
 DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
               zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
               zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \
-              btrfs-progs $(DEPS_DOCS)
+              btrfs-progs $(DEPS_DOCS) $(DEPS_RUST)
 DEPS_LINT  := clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
               librocksdb-dev libsqlcipher-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

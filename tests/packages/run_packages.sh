@@ -125,6 +125,40 @@ way_npm() {
         require('$repo' + folder + '/package.json').dependencies))"
 }
 
+# cargo_runs NAME SOURCE... -- the README's program, in a project that gets the crate from SOURCE
+cargo_runs() {
+    cargo new -q --vcs none "$1" --name first
+    # shellcheck disable=SC2016 # the backquotes are Markdown's
+    sed -n '/^```rust$/,/^```$/{/^```$/q;/^```/!p}' "$repo/bindings/rust/README.md" >"$1/src/main.rs"
+    (cd "$1" && cargo add kiln "${@:2}" && cargo build)
+    rm -rf first.db
+    plain "$1/target/debug/first" | grep -x 'Norway Oslo'
+}
+
+way_cargo() {
+    local built
+    # shellcheck source=tests/support/rust_tools.sh
+    . "$repo/tests/support/rust_tools.sh"
+    rust_isolate "$PWD/home"
+    export CARGO_NET_OFFLINE=false PKG_CONFIG_LIBDIR=$PWD/pkgconfig # a git URL counts as online
+    make -s -C "$repo" -o rust-deps crate PACKAGES="$PWD/dist"
+    tar -xf dist/kiln-*.crate
+    cmp kiln-*/LICENSE "$repo/LICENSE"
+    cargo_runs 'from package' --path "$PWD"/kiln-*
+    cargo_runs from_git --git "file://$repo"
+
+    # With a kiln.pc that has no run path, as Debian's, it links the shared library.
+    built=$(dirname "$PWD"/from_git/target/debug/build/kiln-*/out/build)
+    make -s -C "$built" BUILD=build SYMBOLS= build/lib/libkiln.so
+    mkdir pkgconfig
+    sed "s|@LIBDIR@|$built/build/lib|; s|@VERSION@|$(make -s -C "$repo" print-VERSION)|; s|@[A-Z_]*@||" \
+        "$repo/packaging/kiln.pc.in" >pkgconfig/kiln.pc
+    cp -r from_git/{Cargo.toml,src} .
+    cargo build
+    readelf -d target/debug/first | grep -F libkiln.so.0
+    plain LD_LIBRARY_PATH="$built/build/lib" target/debug/first | grep -x 'Norway Oslo'
+}
+
 # cmake_runs NAME LINES -- a project that gets kiln by these lines
 cmake_runs() {
     mkdir "$1"
@@ -203,7 +237,7 @@ mkdir "$repo"
 git -C "$repo" init -q -b main && git -C "$repo" add -A &&
     git -C "$repo" -c user.name=test -c user.email=test@test.invalid commit -qm copy || exit 1
 
-[ $# -gt 0 ] || set -- pip pyinstaller minimal npm cmake prefix deb
+[ $# -gt 0 ] || set -- pip pyinstaller minimal npm cargo cmake prefix deb
 passed=0 failed=0
 for way in "$@"; do
     mark=${KILN_CAMPAIGN:+$KILN_CAMPAIGN/package_$way}
