@@ -319,16 +319,6 @@ row_is_skipped(struct input_chunk *chunk, const struct input_split *split)
     return true;
 }
 
-static struct ftk_text
-blanks_trim(struct ftk_text text)
-{
-    while (text.size > 0 && text.bytes[text.size - 1] == ' ')
-        text.size--;
-    while (text.size > 0 && text.bytes[0] == ' ')
-        text = (struct ftk_text){text.bytes + 1, text.size - 1};
-    return text;
-}
-
 /* A new field of a dump gets a type only if the next dump would have the same cells. */
 FTK_INLINE void
 cell_observe(struct input_chunk *chunk, struct input_field *field, const struct input_cell *cell,
@@ -407,7 +397,7 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         return value.size > 0 ? load_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
         (chunk->record == NULL || (field->type != KILN_TEXT && !field->widened)))
-        value = blanks_trim(value);
+        value = input__spaces_trim(value);
     /* A typed dump writes the texts and groups of such a column as JSON. */
     if (FTK_UNLIKELY(field->type == KILN_ANY) && input->dumped && field->declared && value.size > 0)
         return input__json_group(chunk, index, value);
@@ -438,8 +428,6 @@ input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text writt
 FTK_INLINE bool
 count_fits(const struct load_input *input, const struct input_split *split)
 {
-    if (FTK_UNLIKELY(input->trailing > 0))
-        return split->count == split->capacity + input->trailing && !split->surplus;
     if (FTK_UNLIKELY(split->count > split->capacity))
         return input->options.long_rows;
     return split->count >= input->columns_min || input->options.short_rows;
@@ -448,21 +436,15 @@ count_fits(const struct load_input *input, const struct input_split *split)
 static ftk_status
 count_refuse(struct input_chunk *chunk, const struct input_split *split)
 {
-    const size_t trailing = chunk->input->trailing;
     const bool is_long = split->count > split->capacity;
     const char *remedy = "--short-rows accepts that";
 
     chunk->cause = INPUT_CAUSE_SHORT_ROW;
-    if (is_long || trailing > 0) {
+    if (is_long) {
         chunk->cause = INPUT_CAUSE_LONG_ROW;
         remedy = "quote a cell that contains the separator, or use --long-rows";
     }
     chunk->fault = split->cells[is_long ? split->capacity : split->count - 1].start;
-    if (trailing > 0 && !split->surplus)
-        return FTK_FAIL(
-            FTK_INVALID,
-            "the row has %zu cells, the first row has %zu, and there are %zu columns; %s",
-            split->count, split->capacity + trailing, split->capacity, remedy);
     return FTK_FAIL(FTK_INVALID, "the row has %zu cells, and there are %zu columns; %s",
                     split->count, split->capacity, remedy);
 }

@@ -140,11 +140,17 @@ header_find(const struct trial *trial)
     return i;
 }
 
+/* Whether a row above the header may name a single column, whose values have the separator:
+ * "Full name" above "Doe, John". */
 static bool
-is_one_word(const struct row *row)
+may_name_column(const struct trial *trial, const struct row *row)
 {
-    return row->count == 1 && !row->comment &&
-           memchr(row->first.bytes, ' ', row->first.size) == NULL;
+    const bool is_one_word = memchr(row->first.bytes, ' ', row->first.size) == NULL;
+    const bool is_prose = trial->separator == ',' && (trial->width == 2 || row[1].spaced);
+
+    if (row->count != 1 || row->comment)
+        return false;
+    return is_one_word || is_prose;
 }
 
 /*
@@ -311,7 +317,7 @@ titles_are_doubtful(const struct trial *trial, size_t count)
 
         if (trial->rows[i].count == trial->width && !is_title)
             return true;
-        if (count == 1 && is_one_word(&trial->rows[i])) /* it may name the only column */
+        if (count == 1 && may_name_column(trial, &trial->rows[i]))
             return true;
     }
     return false;

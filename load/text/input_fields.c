@@ -58,8 +58,7 @@ slot_find(const struct input_fields *fields, struct ftk_text key, bool nested)
         const struct input_field *field = input__field(fields, slots[at] - 1);
         const struct ftk_text other = input__field_key(fields, field);
 
-        if (field->nested == nested && other.size == key.size &&
-            memcmp(other.bytes, key.bytes, key.size) == 0)
+        if (field->nested == nested && input__texts_are_equal(other, key))
             break;
     }
     return &slots[at];
@@ -192,25 +191,21 @@ example_keep(const struct input_chunk *chunk, struct ftk_text value, struct inpu
     example->offset = (size_t)(chunk->start - (const char *)chunk->text.bytes);
 }
 
-/* List a value without a reading, so that a note can give the --null that removes all of them. */
+/* List a marker such as NA, so that a note can give the --null that removes all of them.  Any other
+ * word may be data, which that advice would drop. */
 static void
 word_keep(struct input_evidence *evidence, struct ftk_text word)
 {
     size_t used = strlen(evidence->words);
-    bool marker = input__is_marker(word), good = word.size > 0;
+    const bool is_marker = input__is_marker(word);
 
-    evidence->marked += marker;
-    if ((evidence->saw & INPUT_SAW_MORE_WORDS) != 0 ||
-        (used > 0 && input__is_listed(evidence->words, word)))
+    evidence->marked += is_marker;
+    if (is_marker && input__is_listed(evidence->words, word))
         return;
-    good &= used + word.size + 2 <= sizeof(evidence->words) &&
-            (marker || (evidence->saw & INPUT_SAW_OWN_WORD) == 0);
-    for (size_t i = 0; good && !marker && i < word.size; i++) /* "12 kg" is a value */
-        good = word.bytes[i] >= ' ' && word.bytes[i] <= '~' &&
-               strchr(",0123456789", word.bytes[i]) == NULL;
-    evidence->saw |= !good ? INPUT_SAW_MORE_WORDS : marker ? 0 : INPUT_SAW_OWN_WORD;
-    if (!good)
+    if (!is_marker || used + word.size + 2 > sizeof(evidence->words)) {
+        evidence->saw |= INPUT_SAW_MORE_WORDS;
         return;
+    }
     if (used > 0)
         evidence->words[used++] = ',';
     memcpy(evidence->words + used, word.bytes, word.size);
@@ -238,11 +233,8 @@ input__classify(struct input_chunk *chunk, struct input_field *field, struct ftk
     if (before != 0 && (before & ~(allowed & INPUT_AS_ANY_NUMBER)) == 0 &&
         input__plain_number_observe(evidence, value))
         return;
-    /* While only a few words keep the field from having a type, no value is passed over. */
-    if (before == 0 && evidence->judged >= TEXT_JUDGED_MAX &&
-        ((evidence->saw & INPUT_SAW_MORE_WORDS) != 0 ||
-         (evidence->typed == 0 && (evidence->saw & INPUT_SAW_OWN_WORD) != 0))) {
-        evidence->saw |= INPUT_SAW_MORE_WORDS;
+    /* While only markers keep the field from having a type, no value is passed over. */
+    if (evidence->judged >= TEXT_JUDGED_MAX && (evidence->saw & INPUT_SAW_MORE_WORDS) != 0) {
         weight = evidence->judged > TEXT_JUDGED_MAX ? TEXT_STRIDE : 1;
         evidence->skips = TEXT_STRIDE - 1;
     }
@@ -297,7 +289,7 @@ input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
         to = &field->evidence;
         if (field->place.line == 0)
             field->place = input__locate(input, own->offset);
-        to->saw |= from->saw & ~(uint32_t)INPUT_SAW_OWN_WORD;
+        to->saw |= from->saw;
         input__spelling_merge(to, from);
         if (field->field != 0) /* the evidence that chose its type is kept for the notes */
             continue;
@@ -350,14 +342,10 @@ convert_as(struct input_chunk *chunk, struct input_field *field, kiln_type type,
 static ftk_status
 widened_append(struct input_chunk *chunk, struct input_field *field, struct ftk_text cell)
 {
-    struct ftk_text value = cell;
+    const struct ftk_text value = input__spaces_trim(cell);
     uint32_t saw = 0, readings;
     kiln_item item;
 
-    while (value.size > 0 && value.bytes[value.size - 1] == ' ')
-        value.size--;
-    while (value.size > 0 && value.bytes[0] == ' ')
-        value = (struct ftk_text){value.bytes + 1, value.size - 1};
     if (value.size == 0 && field->base != KILN_TEXT)
         return FTK_OK;
     if (field->base != KILN_TEXT && convert_as(chunk, field, field->base, value, &item))
@@ -387,13 +375,8 @@ input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_t
                         input__field_name(&chunk->fields, field));
     if (FTK_UNLIKELY(field->widened))
         return widened_append(chunk, field, value);
-    if (input__convert(chunk->input, field, value, &chunk->scratch, &item)) {
-        if (FTK_UNLIKELY(chunk->input->sampled) && field->type == KILN_DOUBLE && field->column) {
-            field->evidence.saw |= INPUT_SAW_TEXT; /* the survey may not have seen this cell */
-            input__spelling_observe(&field->evidence, value, INPUT_AS_DOUBLE(field->style));
-        }
+    if (input__convert(chunk->input, field, value, &chunk->scratch, &item))
         return load_value_append(chunk->record, field->field, &item);
-    }
     if (chunk->scratch.failed)
         return ftk_buffer_status(&chunk->scratch);
     if (field->widens && field->column && !awaits_option(field, value)) {

@@ -413,13 +413,74 @@ input__header_refuse(const struct load_input *input, const char *evidence)
                                                          : "--no-header");
 }
 
-/* A first row with numbers or dates is a header only if one of its words stands above such values. */
+/* Whether the name is a word, and every value below it is a number, a date or a boolean. */
+static bool
+proves_header(const struct load_input *input, const struct input_field *field)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    const struct ftk_text name = input__field_key(&input->fields, field);
+
+    if (!field->required || input__resembles_value(input, name))
+        return false;
+    return evidence->typed > 0 && evidence->typed + evidence->marked == evidence->judged;
+}
+
+/* A first row with values is a header only if one of its other cells proves that. */
 static ftk_status
 header_check(const struct load_input *input)
 {
-    if (input->typed_header && (input->doubts & INPUT_DOUBT_HEADER) != 0)
-        return input__header_refuse(input, "");
-    return FTK_OK;
+    if (!input->typed_header)
+        return FTK_OK;
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++)
+        if (proves_header(input, input__field(&input->fields, i)))
+            return FTK_OK;
+    return input__header_refuse(input, "");
+}
+
+/* The line of the first row if it may be a second header or a row of units, and otherwise 0.
+ * Such a row has no number or date, and has words in columns that otherwise have those. */
+static uint64_t
+second_header_find(const struct load_input *input)
+{
+    enum { HEADER_ROWS_MAX = 3 };
+    const uint32_t width = input__field_count(&input->fields);
+    const uint64_t line = input->body_place.line;
+    size_t above_values = 0, above_words = 0;
+
+    for (uint32_t i = 0; i < width; i++) {
+        const struct input_evidence *evidence = &input__field(&input->fields, i)->evidence;
+        const uint64_t words = evidence->judged - evidence->typed - evidence->marked;
+        const bool is_marker =
+            input__is_marker((struct ftk_text){evidence->first.text, evidence->first.size});
+
+        if (evidence->first.line != line)
+            continue;
+        if (evidence->odd.line != line) /* the cell has a type */
+            return 0;
+        if (!is_marker && words <= HEADER_ROWS_MAX && words < evidence->typed)
+            above_values++;
+        else
+            above_words++;
+    }
+    if (above_values == 1) /* one odd value among texts is more likely data */
+        return above_words == 0 && width > 1 ? line : 0;
+    return above_values > 1 ? line : 0;
+}
+
+static ftk_status
+second_header_check(const struct load_input *input)
+{
+    const uint64_t line = second_header_find(input);
+
+    if (line == 0 || input->header_line == 0)
+        return FTK_OK;
+    if (input->options.skip_given || input->dumped)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID,
+                    "line %" PRIu64 " may be a second header or a row of units; --skip %" PRIu64
+                    " loads it as data, --skip %" PRIu64 " makes it the header, and --skip %" PRIu64
+                    " with --fields omits both",
+                    line, input->header_line - 1, line - 1, line);
 }
 
 /* The line that may be a comment: a header such as "# made in May, by Ann", or a row that makes a
@@ -485,17 +546,6 @@ apostrophes_check(const struct load_input *input)
     return FTK_OK;
 }
 
-/* A single row cannot show that every row ends with a separator. */
-static ftk_status
-trailing_check(const struct load_input *input)
-{
-    if (input->trailing == 0 || input->surveyed != 1 || input->sampled)
-        return FTK_OK;
-    return FTK_FAIL(FTK_INVALID,
-                    "the only row has more cells than there are columns; quote any cell that "
-                    "contains the separator, and if none does, use --long-rows");
-}
-
 /* Whole numbers between single spaces may be one value, such as "555 1234". */
 static ftk_status
 spaces_check(const struct load_input *input)
@@ -522,8 +572,8 @@ readings_check(const struct load_input *input)
 
     FTK_TRY(comments_check(input));
     FTK_TRY(header_check(input));
+    FTK_TRY(second_header_check(input));
     FTK_TRY(apostrophes_check(input));
-    FTK_TRY(trailing_check(input));
     FTK_TRY(spaces_check(input));
     rc = input__part_check(input);
 out:

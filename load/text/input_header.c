@@ -76,8 +76,7 @@ name_is_taken(const struct input_head *head, size_t column)
 
     for (size_t i = column - head->input->options.row_names;
          i < head->split.count && !head->input->options.no_header; i++)
-        if (head->split.cells[i].text.size == name.size &&
-            memcmp(head->split.cells[i].text.bytes, name.bytes, name.size) == 0)
+        if (input__texts_are_equal(head->split.cells[i].text, name))
             return true;
     return input__field_find(&head->input->fields, name, &index);
 }
@@ -308,14 +307,14 @@ dump_detect(struct input_head *head)
     input->dialect.marks &= !input->dumped || input->decoder.marked;
 }
 
-/* Whether a cell is a value rather than a name: it has digits but no letter, as 007, 13:05 and $5
- * do, or it is an address of mail or of the web. */
-static bool
-resembles_value(struct ftk_text cell)
+bool
+input__resembles_value(const struct load_input *input, struct ftk_text cell)
 {
     const char *at_sign = memchr(cell.bytes, '@', cell.size), *end = cell.bytes + cell.size;
     bool has_digit = false, has_letter = false;
 
+    if (input__is_typed(input, cell) || input__is_marker(cell))
+        return true;
     for (const char *at = cell.bytes; at < end; at++) {
         has_digit |= isdigit((uint8_t)*at) != 0;
         has_letter |= isalpha((uint8_t)*at) != 0 || (*at & 0x80) != 0;
@@ -325,19 +324,25 @@ resembles_value(struct ftk_text cell)
     return (has_digit && !has_letter) || memmem(cell.bytes, cell.size, "://", 3) != NULL;
 }
 
+/* Whether an option, or the form of a dump, says that the first row is the header. */
+static bool
+header_is_given(const struct load_input *input)
+{
+    const struct load_input_options *options = &input->options;
+
+    if (options->skip_given || options->row_names)
+        return true;
+    return options->chosen != NULL || input->dumped;
+}
+
 static void
 header_observe(const struct input_head *head)
 {
     struct load_input *input = head->input;
 
     input->header_line = input->body_place.line;
-    if (input->options.row_names)
-        return;
-    for (size_t i = 0; i < head->split.count; i++) {
-        const struct ftk_text cell = head->split.cells[i].text;
-
-        input->typed_header |= input__is_typed(input, cell) || resembles_value(cell);
-    }
+    for (size_t i = 0; i < head->split.count && !input->options.row_names; i++)
+        input->typed_header |= input__resembles_value(input, head->split.cells[i].text);
 }
 
 static ftk_status
@@ -443,40 +448,6 @@ out:
     return rc;
 }
 
-/* Some programs end each row with a separator.  If the first row has empty cells after the last of
- * --fields, all rows must have as many.  Otherwise a cell such as 1,250 that lacks its quotes would
- * shift the row unnoticed.  A header gets no such allowance, because it may have lost a name. */
-static void
-trailing_count(struct input_head *head)
-{
-    struct load_input *input = head->input;
-    const struct ftk_text text = input__pending(input);
-    const char *const end = text.bytes + text.size;
-    const size_t width = input->columns.size / sizeof(uint32_t);
-    struct input_split split = {.cells = head->split.cells, .capacity = width, .at = text.bytes};
-
-    if (width < 2 || width > head->split.capacity)
-        return;
-    if (input->options.long_rows || input->options.short_rows)
-        return;
-    while (split.filled == 0)
-        if (split.at == end || input__csv_split(&input->dialect, end, &split) != FTK_OK)
-            return;
-    if (split.count > width && !split.surplus)
-        input->trailing = split.count - width;
-}
-
-/* Whether more than its position shows that the header is one. */
-static bool
-header_is_proven(const struct load_input *input)
-{
-    const struct load_input_options *options = &input->options;
-
-    if (options->skip_given || options->row_names || options->chosen != NULL)
-        return true;
-    return input->repeats.typed || input->dumped;
-}
-
 ftk_status
 input__header_read(struct input_head *head)
 {
@@ -488,10 +459,10 @@ input__header_read(struct input_head *head)
     else if (!input->dialect.script)
         listed_header_skip(head);
     FTK_TRY(input__header_keep(head));
-    if (input->header_line != 0 && !header_is_proven(input))
+    if (header_is_given(input))
+        input->typed_header = false;
+    else if (input->header_line != 0 && !input->repeats.typed)
         input->doubts |= INPUT_DOUBT_HEADER;
-    if (input->header_line == 0)
-        trailing_count(head);
     if (input->options.long_rows)
         FTK_TRY(surplus_add(head));
     rc = input__order_choose(input);

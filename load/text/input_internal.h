@@ -3,6 +3,7 @@
 #ifndef LOAD_INPUT_INTERNAL_H
 #define LOAD_INPUT_INTERNAL_H
 
+#include <string.h>
 #include <sys/types.h>
 
 #include "engine/records/store/records_block.h"
@@ -86,8 +87,7 @@ enum {
     INPUT_SAW_TOP = 1 << 13,   /* a key of the record itself */
     INPUT_SAW_TRIMMED = 1 << 14,
     INPUT_SAW_SHAPES = 1 << 15,     /* dates or booleans that are written in several ways */
-    INPUT_SAW_OWN_WORD = 1 << 16,   /* one of evidence.words is no usual marker for no value */
-    INPUT_SAW_MORE_WORDS = 1 << 17, /* evidence.words is incomplete */
+    INPUT_SAW_MORE_WORDS = 1 << 17, /* a value without a reading that evidence.words lacks */
     INPUT_SAW_NULL = 1 << 18,
 };
 /* A JSON value of this kiln_type.  Every number counts as KILN_INT. */
@@ -111,7 +111,7 @@ struct input_evidence {
     uint32_t excluded;               /* readings that some value lacks, though it has others */
     uint64_t marked;                 /* values that are markers such as NA */
     uint32_t skips; /* so many of the next values of a text field are not classified */
-    char words[INPUT_EXAMPLE_MAX]; /* the values without a reading, separated by commas */
+    char words[INPUT_EXAMPLE_MAX]; /* those markers, separated by commas */
     uint32_t spellings[2];         /* of numbers, with a decimal point and a decimal comma */
     uint64_t shape;                /* of the first date or boolean */
 };
@@ -160,6 +160,22 @@ struct input_dates {
     bool serial;         /* a number counts a spreadsheet's days */
 };
 
+static inline bool
+input__texts_are_equal(struct ftk_text a, struct ftk_text b)
+{
+    return a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
+}
+
+static inline struct ftk_text
+input__spaces_trim(struct ftk_text text)
+{
+    while (text.size > 0 && text.bytes[text.size - 1] == ' ')
+        text.size--;
+    while (text.size > 0 && text.bytes[0] == ' ')
+        text = (struct ftk_text){text.bytes + 1, text.size - 1};
+    return text;
+}
+
 /* The double nearest to digits / 10^places, for up to INPUT_PLACES_MAX places. */
 double input__quotient(uint64_t digits, size_t places);
 ftk_status input__dates_choose(const char *format, struct input_dates *dates_out);
@@ -206,8 +222,6 @@ size_t input__numerals_observe(struct input_evidence *evidence, const struct ftk
                                size_t count);
 /* The same for one value without padding. */
 bool input__plain_number_observe(struct input_evidence *evidence, struct ftk_text value);
-/* What a numeral adds to evidence.spellings. */
-uint32_t input__numeral_spelling(const struct input_numeral *numeral);
 void input__spelling_merge(struct input_evidence *to, const struct input_evidence *from);
 /* Whether two different cells of a bound field may have become the same value. */
 bool input__spellings_collide(const struct input_field *field);
@@ -478,7 +492,8 @@ input__has_outer_spaces(const struct input_cell *cell)
     return *cell->start == ' ' || *end == ' ' || end[-1] == ' ';
 }
 
-/* Whether the row, which was split with trimming, has a space after every separator. */
+/* Whether the row, which was split with trimming, has a space after every separator.  Before a
+ * quoted cell it is optional, because many readers do not accept it there. */
 bool input__is_padded(const struct input_split *split);
 /* Returns FTK_INVALID, with the options for both readings, if the row contradicts the layout. */
 ftk_status input__row_verify(struct input_chunk *chunk, const struct input_split *split);
@@ -501,6 +516,9 @@ bool input__is_typed(const struct load_input *input, struct ftk_text value);
 bool input__spaces_detect(struct input_head *head, bool given);
 /* The same, but only for columns that are aligned under the first line. */
 bool input__aligned_detect(struct input_head *head);
+/* Whether a cell may be data rather than a name: it has a type, means no value, is an address of
+ * mail or of the web, or has digits but no letter, as 007, 13:05 and $5 do. */
+bool input__resembles_value(const struct load_input *input, struct ftk_text cell);
 /* Add the columns of a list such as that of --fields. */
 ftk_status input__list_read(struct input_head *head, struct ftk_text list, bool spaced);
 /* Consume the header, if there is one, and complete the columns. */
@@ -704,7 +722,6 @@ struct load_input {
     struct ftk_buffer columns; /* of uint32_t: the field of each column */
     struct ftk_buffer order;   /* of uint32_t: the columns, in the order of a record's values */
     size_t columns_min;        /* later ones have no name and may be missing */
-    size_t trailing;           /* empty cells that every row has after the last column */
     uint32_t surplus_field;    /* for --long-rows */
     struct ftk_buffer gutters; /* of the dialect */
     struct input_repeats repeats;

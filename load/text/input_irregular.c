@@ -247,11 +247,9 @@ cells_split(const struct scan *scan, struct input_split *split)
 static void
 trimmed_add(struct input_split *split, const char *first, const char *last)
 {
-    while (first < last && *first == ' ')
-        first++;
-    while (last > first && last[-1] == ' ')
-        last--;
-    cell_add(split, &(struct input_cell){.text = {first, (size_t)(last - first)}, .start = first});
+    const struct ftk_text text = input__spaces_trim((struct ftk_text){first, (size_t)(last - first)});
+
+    cell_add(split, &(struct input_cell){.text = text, .start = text.bytes});
 }
 
 /* Split a line at the longest run of spaces in each gutter.  The gutters come from the first rows,

@@ -23,8 +23,6 @@ struct parser {
     bool in_cell;
 };
 
-enum { LONG_NUMBER_BYTES = 16 }; /* no number up to this size loses a digit */
-
 enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
 
 /* A key of a nested object hides that it occurred in an outer one, until the object ends. */
@@ -313,6 +311,15 @@ out:
     return rc;
 }
 
+/* Whether a literal is long, or has an exponent such as that of 1e-400. */
+static inline bool
+may_round(struct ftk_text text)
+{
+    enum { EXACT_BYTES_MAX = 16 };
+
+    return text.size > EXACT_BYTES_MAX || (text.size > 4 && text.bytes[text.size - 4] == '-');
+}
+
 /* Whether the number would lose digits, though the user has not chosen its type.  A record of a
  * dump, which has an id, was stored in this way before. */
 static bool
@@ -372,8 +379,7 @@ scalar_read(struct parser *parser, uint32_t index, char first)
     }
     if (first == '"' && field->type == KILN_TEXT && field->field != 0)
         return kiln_record_text(chunk->record, field->field, text.bytes, text.size);
-    if (first != '"' && FTK_UNLIKELY(text.size > LONG_NUMBER_BYTES) &&
-        would_round(chunk, field, text))
+    if (first != '"' && FTK_UNLIKELY(may_round(text)) && would_round(chunk, field, text))
         return rounding_refuse(parser, field, text);
     if (FTK_UNLIKELY(field->meant != 0) && is_meant(chunk, field, first))
         return at_key(parser, input__append(chunk, field, text));

@@ -380,9 +380,7 @@ columns_step(struct load_input *input, bool *more_out)
 
         *more_out = i == 0 ? more : *more_out;
         if (more != *more_out || own->object != first->object ||
-            (more && own->object &&
-             (own->key.size != first->key.size ||
-              memcmp(own->key.bytes, first->key.bytes, own->key.size) != 0)))
+            (more && own->object && !input__texts_are_equal(own->key, first->key)))
             return FTK_FAIL(FTK_INVALID,
                             "column %zu does not have the rows of the first column, "
                             "in their order",

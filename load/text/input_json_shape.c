@@ -24,12 +24,6 @@ is_container(struct ftk_text value)
     return *value.bytes == '{' || *value.bytes == '[';
 }
 
-static bool
-texts_are_equal(struct ftk_text a, struct ftk_text b)
-{
-    return a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
-}
-
 /* The first element or member value, or an empty text. */
 static struct ftk_text
 first_item(struct ftk_text value, struct ftk_buffer *scratch)
@@ -79,7 +73,7 @@ has_key(struct ftk_text object, struct ftk_text key, struct ftk_buffer *scratch)
     struct input_items items = input__items(object, scratch);
 
     while (input__items_next(&items))
-        if (texts_are_equal(items.key, key))
+        if (input__texts_are_equal(items.key, key))
             return true;
     return false;
 }
@@ -97,14 +91,14 @@ grid_shape(struct ftk_text value, struct ftk_buffer *scratch)
     if (!input__items_next(&items) || *items.value.bytes != '{')
         return none;
     const struct ftk_text key = first_key(items.value, scratch);
-    bool is_counted = texts_are_equal(key, zero) && !texts_are_equal(items.key, zero);
+    bool is_counted = input__texts_are_equal(key, zero) && !input__texts_are_equal(items.key, zero);
 
     is_counted &= *first_item(items.value, scratch).bytes != '{'; /* or it wraps records */
     while (input__items_next(&items)) {
         if (*items.value.bytes != '{')
             return none;
         is_related = is_related || has_key(items.value, key, scratch);
-        is_counted &= items.partial || texts_are_equal(first_key(items.value, scratch), zero);
+        is_counted &= items.partial || input__texts_are_equal(first_key(items.value, scratch), zero);
     }
     if (is_counted)
         return (struct input_shape){.orient = LOAD_INPUT_ORIENT_COLUMNS, .certain = true};
@@ -172,6 +166,8 @@ input__values_have_header(struct ftk_text value, struct ftk_buffer *scratch)
     cells = input__items(rows.value, scratch);
     while (input__items_next(&names)) {
         if (*names.value.bytes != '"' || key_has_digit(names.value, true) || names.value.size == 2)
+            return false;
+        if (input__is_marker((struct ftk_text){names.value.bytes + 1, names.value.size - 2}))
             return false;
         if (input__items_next(&cells))
             numbers |=

@@ -160,17 +160,14 @@ static void
 spellings_note(const struct load_input *input, const struct input_field *field, const char *name,
                FILE *out)
 {
-    const char *what = "numbers in several spellings, so any codes such as the versions 1.1 "
-                       "and 1.10, or 12E3 and 12000, become equal";
     char quoted[INPUT_QUOTED_MAX];
 
     if (!field->column || !input__spellings_collide(field))
         return;
-    if (field->type == KILN_BOOL)
-        what = "true and false in several spellings, which become equal";
-    if (field->type == KILN_DATETIME)
-        what = "dates in several formats or time zones, and the same instants become equal";
-    fprintf(out, "note: '%s' has %s", name, what);
+    fprintf(out,
+            "note: '%s' is loaded as numbers, so codes such as the versions 1.1 and 1.10, or 12E3 "
+            "and 12000, become equal",
+            name);
     fprintf(out, field->defined ? "; --type %s keeps them\n" : "\n",
             type_quote(quoted, input, field, "text"));
 }
@@ -229,31 +226,6 @@ event_notes(const struct load_input *input, FILE *out)
                     input->event_lines[i], texts[i]);
 }
 
-/* The first row is the only one with text in the columns of numbers or dates. */
-static void
-second_header_note(const struct load_input *input, FILE *out)
-{
-    uint64_t line = input->body_place.line;
-    bool found = false;
-
-    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
-        const struct input_field *field = input__field(&input->fields, i);
-        const struct input_evidence *evidence = &field->evidence;
-
-        if (!field->column || (evidence->first.line == line && evidence->odd.line != line))
-            return;
-        found |= evidence->odd.line == line && evidence->marked == 0 && evidence->typed > 1 &&
-                 evidence->typed + 1 == evidence->judged;
-    }
-    if (found && line > 1 && input->options.fields == NULL && !input->options.no_header)
-        fprintf(out,
-                "note: line %" PRIu64
-                " looks like a second header or a row of units, and is loaded as a record; "
-                "--skip %" PRIu64 " makes it the header, and --skip %" PRIu64
-                " with --fields omits both\n",
-                line, line - 1, line);
-}
-
 void
 load_input_notes(const struct load_input *input, FILE *out)
 {
@@ -273,7 +245,6 @@ load_input_notes(const struct load_input *input, FILE *out)
     }
     event_notes(input, out);
     input__escapes_note(input, out);
-    second_header_note(input, out);
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_field *field = input__field(&input->fields, i);
 

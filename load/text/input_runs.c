@@ -34,7 +34,7 @@ width_choose(const struct input_chunk *chunk)
         dialect->line_end != '\n' || dialect->separator == ' ' ||
         dialect->separator == dialect->quote || width < 2 || width > INPUT_RUN_CELLS_MAX / 2)
         return 0;
-    if (input->trailing > 0 || (input->doubts != 0 && input__verifies(chunk)))
+    if (input->doubts != 0 && input__verifies(chunk))
         return 0;
     for (size_t i = 0; i < width; i++) {
         const struct input_field *field = input__field(&chunk->fields, columns[i]);
@@ -305,8 +305,7 @@ input__run_survey(struct input_run *run)
 /* ---- the conversion -------------------------------------------------------------------------- */
 
 FTK_INLINE bool
-double_append(const struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
-              kiln_record *record)
+double_append(const struct input_field *field, struct ftk_text value, kiln_record *record)
 {
     const bool comma = field->style == FTK_DECIMAL_COMMA;
     struct input_numeral numeral;
@@ -318,12 +317,6 @@ double_append(const struct input_chunk *chunk, struct input_field *field, struct
     if (FTK_UNLIKELY(digits >= INPUT_EXACT_MAX / 2) &&
         (numeral.places == 0 || input__may_round(digits, (int)numeral.places)))
         return false;
-    if (FTK_UNLIKELY(chunk->input->sampled)) { /* the survey may not have seen this cell */
-        const struct input_numeral copy = numeral;
-
-        field->evidence.saw |= INPUT_SAW_TEXT;
-        field->evidence.spellings[comma] |= input__numeral_spelling(&copy);
-    }
     return kiln_record_double(record, field->field,
                               input__quotient(digits, numeral.places) *
                                   (1 - 2 * numeral.negative)) == KILN_OK;
@@ -345,8 +338,8 @@ int_append(const struct input_field *field, struct ftk_text value, kiln_record *
 
 /* Append a value in its usual form.  `type` is the field's, or 0.  Returns whether it did. */
 FTK_INLINE bool
-value_append(const struct input_chunk *chunk, struct input_field *field, kiln_type type,
-             struct ftk_text value, kiln_record *record)
+value_append(const struct input_field *field, kiln_type type, struct ftk_text value,
+             kiln_record *record)
 {
     int64_t time;
 
@@ -354,7 +347,7 @@ value_append(const struct input_chunk *chunk, struct input_field *field, kiln_ty
     case KILN_TEXT:
         return kiln_record_text(record, field->field, value.bytes, value.size) == KILN_OK;
     case KILN_INT: return int_append(field, value, record);
-    case KILN_DOUBLE: return double_append(chunk, field, value, record);
+    case KILN_DOUBLE: return double_append(field, value, record);
     case KILN_BOOL:
         return input__is_bool(value) &&
                kiln_record_bool(record, field->field, value.size == 4) == KILN_OK;
@@ -395,14 +388,14 @@ cells_convert(const struct input_run *run, size_t column, kiln_type type,
 
     cells_gather(run, column, cells);
     while (bare && row < count &&
-           (cells[row].size == 0 || value_append(chunk, field, type, cells[row], rows[row].record)))
+           (cells[row].size == 0 || value_append(field, type, cells[row], rows[row].record)))
         row++;
     for (; row < count; row++) {
         struct ftk_text value = cells[row];
 
         if (value.size > 0 &&
             FTK_UNLIKELY(!cell_unwrap(run, &value) ||
-                         !value_append(chunk, field, type, value, rows[row].record)) &&
+                         !value_append(field, type, value, rows[row].record)) &&
             !cell_convert(chunk, index, cells[row], &rows[row]))
             break;
     }

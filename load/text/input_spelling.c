@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/text/input_spelling.c -- whether different cells of a column may become the same value.
+ * load/text/input_spelling.c -- how the values of a column are written.
  *
- * The cells cannot be compared in bounded memory.  So the survey records which spellings a column
- * uses, and a note is printed if two of them can mean the same.  1.50 and 2.25 cannot, because
- * they have the same number of places.  1.50 and 2.5 get the note, as 1.5 may occur as well.
+ * That decides whether a later load can turn them into their texts again, and whether they may be
+ * codes that become equal as numbers, such as the versions 1.1 and 1.10.  The cells cannot be
+ * compared in bounded memory, so 1.50 and 2.5 get that note too.
  */
 #include <string.h>
 #include <strings.h>
@@ -16,12 +16,10 @@ enum {
     WHOLE = 1 << 0,
     ONE_ZERO = 1 << 16,      /* 2.0 */
     TRAILING_ZERO = 1 << 17, /* 2.50 */
-    BARE_MARK = 1 << 20,     /* .5 */
-    ZERO_MARK = 1 << 21,     /* 0.5 */
-    GROUPED = 1 << 22,       /* 1,000 */
-    UNGROUPED = 1 << 23,     /* 1000 */
-    UNUSUAL = 1 << 24,       /* 12E3, +1.5, 1. or -0 */
+    MINUS_ZERO = 1 << 18,
+    BARE_EXPONENT = 1 << 19, /* 12E3; programs print a sign or a fraction */
 };
+enum { OTHER_SHAPE = 1 };
 
 static inline const char *
 digits_skip(const char *at, const char *end)
@@ -44,26 +42,14 @@ fraction_spelling(const char *point, const char *end)
 static uint32_t
 number_spelling(struct ftk_text value, char mark)
 {
-    const char *first = value.bytes + (*value.bytes == '-'), *end = value.bytes + value.size;
-    const char *at = digits_skip(first, end), *point;
-    uint32_t spelling = at - first > 3 ? UNGROUPED : 0;
+    const char *point = memchr(value.bytes, mark, value.size), *end = value.bytes + value.size;
 
-    if (at == first && *at != mark) /* another sign, NaN or infinity */
-        return (*at | 0x20) == 'n' || (*at | 0x20) == 'i' ? 0 : UNUSUAL;
-    for (; at < end && *at != mark && (*at | 0x20) != 'e'; at++)
-        spelling = GROUPED;
-    if (at == end)
-        return spelling | WHOLE | (first > value.bytes && *first == '0' ? UNUSUAL : 0);
-    point = at;
-    at = *at == mark ? digits_skip(at + 1, end) : at;
-    if (at < end) /* programs print an exponent with a sign, and a code such as 12E3 has none */
-        return at[1] == '-' || at[1] == '+' ? 0 : UNUSUAL;
-    if (at == point + 1)
-        return UNUSUAL;
-    spelling |= fraction_spelling(point, end);
-    if (point == first || *first == '0')
-        spelling |= point == first ? BARE_MARK : ZERO_MARK;
-    return spelling;
+    for (const char *at = value.bytes; at + 1 < end; at++)
+        if ((*at | 0x20) == 'e')
+            return point == NULL && at[1] >= '0' ? BARE_EXPONENT : 0;
+    if (point != NULL)
+        return point + 1 < end ? fraction_spelling(point, end) : 0;
+    return value.size == 2 && memcmp(value.bytes, "-0", 2) == 0 ? WHOLE | MINUS_ZERO : WHOLE;
 }
 
 static inline bool
@@ -72,31 +58,18 @@ is_sign(uint8_t c)
     return c == '+' || c == '-';
 }
 
-/* A number other than 0 that is the same for dates in one format and time zone. */
+/* A number other than 0 that is the same for dates in one form of ISO 8601 without an offset. */
 static uint64_t
 date_shape(struct ftk_text value)
 {
-    enum { DAY_BYTES = 10, MINUTE_BYTES = 16, ZONE_BYTES = 6 };
+    enum { DAY_BYTES = 10, MINUTE_BYTES = 16 };
     const uint8_t *bytes = (const uint8_t *)value.bytes, *end = bytes + value.size;
-    bool zone = false, timed = false;
-    uint64_t shape = 1;
-    size_t at = 0;
 
-    if (value.size >= DAY_BYTES && bytes[4] == '-' && bytes[7] == '-') { /* most are ISO 8601 */
-        shape = value.size << 8 | (value.size > DAY_BYTES ? bytes[DAY_BYTES] : 0);
-        if (value.size <= MINUTE_BYTES ||
-            (!is_sign(end[-3]) && !is_sign(end[-5]) && !is_sign(end[-6])))
-            return shape;
-        at = value.size - ZONE_BYTES;
-        timed = true;
-    }
-    for (; at < value.size; at++) {
-        timed |= bytes[at] == ':';
-        zone |= timed && is_sign(bytes[at]);
-        if (zone || bytes[at] < '0' || bytes[at] == ':')
-            shape = shape * 131 + bytes[at];
-    }
-    return shape | UINT64_C(1) << 63;
+    if (value.size < DAY_BYTES || bytes[4] != '-' || bytes[7] != '-')
+        return OTHER_SHAPE;
+    if (value.size > MINUTE_BYTES && (is_sign(end[-3]) || is_sign(end[-5]) || is_sign(end[-6])))
+        return OTHER_SHAPE;
+    return value.size << 8 | (value.size > DAY_BYTES ? bytes[DAY_BYTES] : 0);
 }
 
 /* INPUT_SAW_TIME and INPUT_SAW_ZONE of a date.  A zone is Z, UTC, GMT or an offset. */
@@ -139,7 +112,7 @@ input__spelling_observe(struct input_evidence *evidence, struct ftk_text value, 
         shape_add(evidence, 1u | (value.bytes[0] & 0x20u) | (value.bytes[1] & 0x20u) << 1);
     } else {
         const uint64_t shape = date_shape(value);
-        const bool is_known = shape == evidence->shape && shape >> 63 == 0;
+        const bool is_known = shape == evidence->shape && shape != OTHER_SHAPE;
 
         if ((evidence->saw & INPUT_SAW_ZONE) == 0 &&
             (!is_known || value.bytes[value.size - 1] > '9'))
@@ -152,18 +125,10 @@ FTK_INLINE uint32_t
 numeral_spelling(const struct input_numeral *numeral)
 {
     const char *point = numeral->first + numeral->whole;
-    const uint32_t spelling = (numeral->whole > 3) * UNGROUPED;
-    const bool small = *numeral->first == '0';
 
     if (numeral->places == 0)
-        return spelling | WHOLE | (numeral->negative & small) * UNUSUAL;
-    return spelling | fraction_spelling(point, point + 1 + numeral->places) | small * ZERO_MARK;
-}
-
-uint32_t
-input__numeral_spelling(const struct input_numeral *numeral)
-{
-    return numeral_spelling(numeral);
+        return WHOLE | (numeral->negative & (*numeral->first == '0')) * MINUS_ZERO;
+    return fraction_spelling(point, point + 1 + numeral->places);
 }
 
 /* Whether a numeral keeps the readings, and has no more digits than a double. */
@@ -251,18 +216,13 @@ input__spelling_merge(struct input_evidence *to, const struct input_evidence *fr
 bool
 input__spellings_collide(const struct input_field *field)
 {
-    static const uint32_t conflicts[] = {UNUSUAL, ONE_ZERO | WHOLE, BARE_MARK | ZERO_MARK,
-                                         GROUPED | UNGROUPED};
-    uint32_t spellings = field->evidence.spellings[field->style == FTK_DECIMAL_COMMA];
+    const uint32_t spellings = field->evidence.spellings[field->style == FTK_DECIMAL_COMMA];
 
-    if (field->type == KILN_BOOL || field->type == KILN_DATETIME)
-        return (field->evidence.saw & INPUT_SAW_SHAPES) != 0;
-    if (field->type != KILN_INT && field->type != KILN_DOUBLE)
+    if (field->type != KILN_DOUBLE)
         return false;
-    for (size_t i = 0; i < sizeof(conflicts) / sizeof(conflicts[0]); i++)
-        if ((spellings & conflicts[i]) == conflicts[i])
-            return true;
-    return (spellings & TRAILING_ZERO) != 0 && __builtin_popcount(spellings & PLACES) > 1;
+    if ((spellings & BARE_EXPONENT) != 0)
+        return true;
+    return (spellings & TRAILING_ZERO) != 0 && __builtin_popcount(spellings & PLACES & ~WHOLE) > 1;
 }
 
 uint8_t
@@ -273,7 +233,7 @@ input__origin(const struct input_evidence *evidence, kiln_type type)
 
     if ((evidence->saw & (INPUT_SAW_TRIMMED | INPUT_SAW_SHAPES | INPUT_SAW_EMPTY)) != 0)
         return KILN_ORIGIN_VARIOUS;
-    if (type == KILN_INT && (evidence->spellings[0] & ~(uint32_t)(WHOLE | UNGROUPED)) == 0 &&
+    if (type == KILN_INT && (evidence->spellings[0] & ~(uint32_t)WHOLE) == 0 &&
         (evidence->readings & INPUT_AS_INT(FTK_DECIMAL_PLAIN)) != 0)
         return KILN_ORIGIN_STANDARD;
     if (type == KILN_BOOL && first[0] >= 'a')

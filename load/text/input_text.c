@@ -12,7 +12,7 @@
 
 enum {
     SKIP_BYTES = 1 << 20,
-    RULES_VERSION = 2, /* raise it when the survey accepts other input, or reads it differently */
+    RULES_VERSION = 3, /* raise it when the survey accepts other input, or reads it differently */
 };
 
 /* ---- the memo -------------------------------------------------------------------------------- */

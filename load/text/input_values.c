@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/text/input_values.c -- what a piece of text can be read as, and its conversion. */
+#include <float.h>
 #include <limits.h>
 #include <math.h>
 #include <stdio.h>
@@ -136,6 +137,8 @@ input__loses_digits(struct ftk_text value, enum ftk_decimal_style style)
     if (number.whole)
         return !ftk_decimal_to_int(&number, 0, &(int64_t){0}) &&
                !ftk_decimal_is_double(value, number_to_double(&number, value, style));
+    if (number.exponent < -DBL_MAX_10_EXP && number_to_double(&number, value, style) == 0)
+        return number.digits != 0;
     if (!is_long_decimal(&number))
         return false;
     for (bare = number; bare.digits % 10 == 0; bare.exponent++) /* drop the trailing zeros */
@@ -445,7 +448,8 @@ meant_number_convert(const struct input_field *field, struct ftk_text value, kil
 
     if (!ftk_decimal_scan(value, field->style, &number))
         return !is_marked_number(value);
-    if (number.digits >= INPUT_EXACT_MAX / 2 && input__loses_digits(value, field->style))
+    if ((number.digits >= INPUT_EXACT_MAX / 2 || number.exponent < -DBL_MAX_10_EXP) &&
+        input__loses_digits(value, field->style))
         return false;
     if (field->style == FTK_DECIMAL_PLAIN)
         return true;

@@ -20,13 +20,18 @@ stored_count(const struct input_split *split)
 bool
 input__is_padded(const struct input_split *split)
 {
-    for (size_t i = 1; i < stored_count(split); i++) {
-        const bool is_last_empty = i + 1 == split->count && split->cells[i].text.size == 0;
+    bool has_space = false;
 
-        if (*split->cells[i].start != ' ' && !(is_last_empty && i > 1))
+    for (size_t i = 1; i < stored_count(split); i++) {
+        const struct input_cell *cell = &split->cells[i];
+        const bool is_last_empty = i + 1 == split->count && cell->text.size == 0;
+
+        if (*cell->start == ' ')
+            has_space = true;
+        else if (!cell->quoted && !is_last_empty)
             return false;
     }
-    return split->count > 1;
+    return has_space;
 }
 
 /* A list may be a long title, above a table with another separator or with more values. */
@@ -83,8 +88,7 @@ header_verify(struct input_chunk *chunk, const struct input_split *split)
     for (size_t i = 0; i < stored_count(split) && i < repeats->count; i++) {
         const struct ftk_text cell = split->cells[i].text, name = names[i].text;
 
-        if (cell.size > 0 && cell.size == name.size &&
-            memcmp(cell.bytes, name.bytes, cell.size) == 0) {
+        if (cell.size > 0 && input__texts_are_equal(cell, name)) {
             char evidence[INPUT_SHOWN_MAX + 32];
 
             chunk->fault = split->cells[i].start;

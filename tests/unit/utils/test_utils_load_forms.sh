@@ -244,19 +244,17 @@ gives 'a\n$1.50\n' '{"a":"$1.50"}' ''
 gives '{"a":"1"}{"a":"2.5"}' '{"a":"1"}{"a":"2.5"}' ''
 gives 'a\n20240229\n' '{"a":20240229}' ''
 printf 'What,Size\nitem,n\ntea,1\nrice,2\n' >f
-counts 3
-says err.txt '--skip 1 makes it the header'
+refused '' '--skip 1 makes it the header'
 records_are "$two" '--skip 1'
 records_are "$two" '--skip 2 --fields item,n'
 gives 'a\n007\n' '{"a":"007"}' ''
 remedy 'a,b\n"1,5",x\n' '{"a":1.5,"b":"x"}'
-for cells in '1.1 1.10' '12E3 12000' '1 1.0' '.5 0.5' '0 -0' '+1.5 1.5' \
-    '1,000.5 1000.5' 'true TRUE' '2024-02-29 2024-02-29T00:00' \
-    '2024-02-29T13:00+01:00 2024-02-29T14:00+02:00'; do
+for cells in '1.1 1.10' '12E3 12000'; do
     remedy "it's: a, b\\tc\\n${cells% *}\\t\\n${cells#* }\\t\\n" \
         "{\"it's: a, b\":\"${cells% *}\"}{\"it's: a, b\":\"${cells#* }\"}"
 done
 gives 'a\n1.5\n2.5\n2.50\n' '{"a":1.5}{"a":2.5}{"a":2.5}' 'become equal'
+gives 'a,b,c\n0,.5,TRUE\n0.00,0.5,true\n' '{"a":0.0,"b":0.5,"c":true}{"a":0.0,"b":0.5,"c":true}' ''
 gives 'a,b,c\n1,1.5,1\n2,2.5,2\n03,2.5.1,3.5\n' \
     '{"a":"1","b":"1.5","c":1.0}{"a":"2","b":"2.5","c":2.0}{"a":"03","b":"2.5.1","c":3.5}' '"2.5.1" in line 4'
 gives 'a,b,c,d\n1.50,1.0,1,1e-07\n2.25,2.25,2.5,0.25\n' \

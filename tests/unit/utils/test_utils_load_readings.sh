@@ -62,6 +62,10 @@ advises '151 {"n":2,"b":"z"}' '151 {"n":2,"b":" \"z\""}'
 advises '201 {"n":4,"b":"y"}' '202 {"n":4,"b":"y"}'
 printf 'a, b, n\nx,y,1\nx,y, 2\n' >f
 clean '2 {"a":"x","b":"y","n":2}'
+printf 'a, b, c\nx,"y, z", w\n' >f
+clean '1 {"a":"x","b":"y, z","c":"w"}'
+printf 'd\n2014-7-1\n2014-10-26\n' >f
+clean '2 {"d":{"$datetime":"2014-10-26T00:00:00Z"}}'
 printf 'n,d\n1,2024-01-31\n2,2024-01-31\n3,0\n' >f
 # shellcheck disable=SC2002
 { head -n 3 f; rows 9000 '2,2024-01-31\n'; tail -n 1 f; } |
@@ -79,6 +83,44 @@ for cell in 007 13:05 ann@example.org https://example.org; do
     printf 'Ann,%s\nBob,x\n' "$cell" >f
     advises - '2 {"column1":"Bob","column2":"x"}'
 done
+
+printf 'Full name\nDoe, John\nRoe, Jane\n' >f
+advises - '1 {"Doe":"Roe","John":"Jane"}'
+[ "$(summary '--skip 0 --separator tab')" = '2 {"Full name":"Roe, Jane"}' ] ||
+    fault "$(cat notes.txt)"
+
+# ---- one number below a word proves no header, and neither does a word for no value
+printf 'Ann,30,A12\nBob,40,B1\nEve,5,17\n' >f
+advises - '3 {"column1":"Eve","column2":5,"column3":"17"}'
+printf '2,?,3\n1,40,17\n' >f
+advises - '2 {"column1":1,"column2":"40","column3":17}'
+printf 'Ann,NA\nBob,40\n' >f
+advises '1 {"Ann":"Bob","NA":40}' '2 {"column1":"Bob","column2":"40"}'
+{ echo id,1,2; rows 150 ',x,y\n'; echo 7,x,y; } >f
+clean '151 {"id":7,"1":"x","2":"y"}'
+echo '[["Ann","NA"],["Bob",3]]' >f
+clean '2 {"column1":"Bob","column2":3}'
+
+# ---- a second header
+printf 'size,weight\ncm,kg\n1,2\n3,4\n' >f
+run 1 record load none c f --dry-run
+says err.txt '--skip 0 loads it as data, --skip 1 makes it the header, and --skip 2 with --fields'
+[ "$(summary '--skip 0')" = '3 {"size":"3","weight":"4"}' ] || fault "units: $(cat notes.txt)"
+[ "$(summary '--skip 1')" = '2 {"cm":3,"kg":4}' ] || fault "units: $(cat notes.txt)"
+[ "$(summary '--skip 2 --fields size,weight')" = '2 {"size":3,"weight":4}' ] ||
+    fault "units: $(cat notes.txt)"
+printf 'item,weight\n,kg\ntea,2\nrice,4\n' >f
+run 1 record load none c f --dry-run
+printf 'item,weight\noil,unknown\ntea,2\nrice,4\n' >f
+run 0 record load none c f --dry-run
+
+# ---- a cell too many in every row
+printf '2,desk,1,250,\n3,sofa,2,300,\n' >f
+run 1 record load none c f --dry-run --fields id,item,price,remark
+says err.txt 'quote any cell that contains the separator'
+printf '2|desk|\n3|sofa|\n' >f
+[ "$(summary '--fields id,item --long-rows')" = '2 {"id":3,"item":"sofa"}' ] ||
+    fault "a separator ends each row: $(cat notes.txt)"
 
 printf 'ab,c\n1,2,\n3,4,\n' >f # the header may have lost a separator
 advises '2 {"ab":3,"c":4}' '2 {"column1":3,"ab":4}'
@@ -126,7 +168,8 @@ run 0 record load none c one.csv two.csv --dry-run --decimal point
 # ---- printed doubles are clean, and other long decimals are not rounded
 printf 'x\n2.0\n3.8080000000000003\n0.30000000000000004\n1.5e+300\n5.684341886080802e-14\n' >f
 clean '5 {"x":5.6843418860808015e-14}'
-for number in 0.30000000000000005 9.000000000000003 1234567890.1234568 1.2345678901234569e-30; do
+for number in 0.30000000000000005 9.000000000000003 1234567890.1234568 1.2345678901234569e-30 \
+    1e-400; do
     { echo n,x; rows 40 '1,0.5\n'; echo "2,$number"; rows 40 '3,0.5\n'; } >f
     [ "$(summary '')" = '81 {"n":3,"x":"0.5"}' ] || fault "$number is rounded"
     echo "{\"x\":$number}" >f
