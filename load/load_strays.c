@@ -107,12 +107,25 @@ load__strays_release(struct ftk_buffer *strays)
 
 /* ---- clues ----------------------------------------------------------------------------------- */
 
+/* The size of a file's name without an ending such as ".gz". */
+static size_t
+plain_name_size(const char *name)
+{
+    static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
+    const char *ending = strrchr(name, '.');
+
+    for (size_t i = 0; ending != NULL && i < sizeof(packed) / sizeof(packed[0]); i++)
+        if (strcmp(ending, packed[i]) == 0)
+            return (size_t)(ending - name);
+    return strlen(name);
+}
+
 static uint64_t
 clue_hash(int kind, const char *path, const struct load_stamp *stamp,
           const struct ftk_content *content)
 {
     const uint64_t inode[] = {stamp->size, stamp->modified_ns, stamp->inode};
-    const char *name = path + load_input_plain_name_size(path), *const name_end = name;
+    const char *name = path + plain_name_size(path), *const name_end = name;
     uint64_t hash = (uint64_t)kind;
 
     for (const char *at = path, *end; (end = strchr(at, '/')) != NULL; at = end + 1)
@@ -207,8 +220,8 @@ stray_find(const struct ftk_buffer *strays, const struct ftk_buffer *clues, stru
         stray = clue_follow(strays, clues, kind, file);
     /* A copy has another size only if it has another compression. */
     if (stray != NULL && stray->mark.stamp.size != file->stamp.size &&
-        strcmp(stray->path + load_input_plain_name_size(stray->path),
-               file->real + load_input_plain_name_size(file->real)) == 0)
+        strcmp(stray->path + plain_name_size(stray->path),
+               file->real + plain_name_size(file->real)) == 0)
         return NULL;
     file->may_differ = stray != NULL;
     return stray;

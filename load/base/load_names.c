@@ -2,6 +2,7 @@
 /* load/base/load_names.c -- see load_names.h. */
 #include "load/base/load_names.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -160,4 +161,20 @@ load_fields_have(const char *list, const char *name, kiln_type *type_out)
             return true;
     *type_out = 0;
     return false;
+}
+
+const char *
+input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix)
+{
+    size_t size = 1;
+
+    FTK_ASSERT(4 * strlen(word) + strlen(suffix) + 3 <= INPUT_QUOTED_MAX);
+    quoted[0] = '\'';
+    for (; *word != 0; word++) {
+        if (*word == '\'')
+            size += (size_t)snprintf(quoted + size, INPUT_QUOTED_MAX - size, "'\\'");
+        quoted[size++] = *word;
+    }
+    snprintf(quoted + size, INPUT_QUOTED_MAX - size, "%s'", suffix);
+    return quoted;
 }

@@ -33,4 +33,8 @@ bool load_fields_next(const char **list_inout, char name_out[KILN_NAME_MAX + 1],
 /* Does that list have the name, in any case? */
 bool load_fields_have(const char *list, const char *name, kiln_type *type_out);
 
+enum { INPUT_QUOTED_MAX = 4 * (KILN_NAME_MAX + 16) }; /* a name and a type */
+/* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
+const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix);
+
 #endif

@@ -24,6 +24,7 @@
 #include "internal/kiln_arrow.h"
 #include "load/base/kiln_text.h"
 #include "load/base/kiln_value.h"
+#include "load/base/load_dates.h"
 #include "load/base/load_names.h"
 #include "load/base/load_readings.h"
 #include "load/source/input_members.h"
@@ -454,7 +455,7 @@ arrow_bind(void *context, kiln_txn *txn, struct load_target *target)
         field->is_declared = bindings[i].is_fixed || (field->type == KILN_TEXT && is_day(field));
         field->may_round = bindings[i].is_declared;
         if (field->is_column)
-            FTK_TRY(load_input_instants_keep(target, txn, &bindings[i]));
+            FTK_TRY(load_instants_keep(target, txn, &bindings[i]));
         if (target->is_table && field->is_column && bindings[i].is_local && !field->may_round)
             field->type = cell_type(target, field);
     }

@@ -24,8 +24,7 @@ enum {
     INPUT_FIELDS_MAX = 32768,         /* columns of CSV, and distinct keys of JSON */
     INPUT_PADDING = FTK_JSON_PADDING, /* zero bytes after all text that is parsed */
     INPUT_EXAMPLE_MAX = 64,
-    INPUT_QUOTED_MAX = 4 * (KILN_NAME_MAX + 16), /* a name and a type, as a word of the shell */
-    INPUT_HEAD_BYTES = 256 << 10,                /* from which format and dialect are detected */
+    INPUT_HEAD_BYTES = 256 << 10, /* from which format and dialect are detected */
     INPUT_JSON_DEPTH_MAX = 512,
     INPUT_CHUNKS_MAX = 8,
 };
@@ -661,8 +660,6 @@ ftk_status input__fields_bind(struct load_input *input, kiln_txn *txn);
 
 /* Whether places count records, because the text has been rewritten with one on each line. */
 bool input__counts_records(const struct load_input *input);
-/* `word` and `suffix` as one word of the shell, for an option in a message.  Returns `quoted`. */
-const char *input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix);
 
 /* The options of one attempt to read the input: the user's, or those that may become advice. */
 struct input_attempt {

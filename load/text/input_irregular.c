@@ -247,7 +247,8 @@ cells_split(const struct scan *scan, struct input_split *split)
 static void
 trimmed_add(struct input_split *split, const char *first, const char *last)
 {
-    const struct ftk_text text = input__spaces_trim((struct ftk_text){first, (size_t)(last - first)});
+    const struct ftk_text text =
+        input__spaces_trim((struct ftk_text){first, (size_t)(last - first)});
 
     cell_add(split, &(struct input_cell){.text = text, .start = text.bytes});
 }

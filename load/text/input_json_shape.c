@@ -98,7 +98,8 @@ grid_shape(struct ftk_text value, struct ftk_buffer *scratch)
         if (*items.value.bytes != '{')
             return none;
         is_related = is_related || has_key(items.value, key, scratch);
-        is_counted &= items.partial || input__texts_are_equal(first_key(items.value, scratch), zero);
+        is_counted &=
+            items.partial || input__texts_are_equal(first_key(items.value, scratch), zero);
     }
     if (is_counted)
         return (struct input_shape){.orient = LOAD_INPUT_ORIENT_COLUMNS, .certain = true};

@@ -10,22 +10,6 @@
 #include "load/base/kiln_value.h"
 #include "load/text/input_internal.h"
 
-const char *
-input__quote(char quoted[INPUT_QUOTED_MAX], const char *word, const char *suffix)
-{
-    size_t size = 1;
-
-    FTK_ASSERT(4 * strlen(word) + strlen(suffix) + 3 <= INPUT_QUOTED_MAX);
-    quoted[0] = '\'';
-    for (; *word != 0; word++) {
-        if (*word == '\'')
-            size += (size_t)snprintf(quoted + size, INPUT_QUOTED_MAX - size, "'\\'");
-        quoted[size++] = *word;
-    }
-    snprintf(quoted + size, INPUT_QUOTED_MAX - size, "%s'", suffix);
-    return quoted;
-}
-
 /* The value of --type that gives the field a type. */
 static const char *
 type_quote(char quoted[INPUT_QUOTED_MAX], const struct load_input *input,

@@ -42,18 +42,6 @@ foreign_refuse(struct ftk_text text)
     return FTK_OK;
 }
 
-size_t
-load_input_plain_name_size(const char *name)
-{
-    static const char *const packed[] = {".gz", ".zst", ".xz", ".bz2"};
-    const char *ending = strrchr(name, '.');
-
-    for (size_t i = 0; ending != NULL && i < sizeof(packed) / sizeof(packed[0]); i++)
-        if (strcmp(ending, packed[i]) == 0)
-            return (size_t)(ending - name);
-    return strlen(name);
-}
-
 static bool
 is_csv(const struct load_input *input)
 {

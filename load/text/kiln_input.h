@@ -137,12 +137,4 @@ json_t *load_input_report_json(const struct load_input *input);
 /* Write one line, starting with "note: ", for each decision that the user may want to change. */
 void load_input_notes(const struct load_input *input, FILE *out);
 
-/* Before another source remembers its Arrow type for a column: stored date-times without a
- * remembered type are instants, and must not be relabelled. */
-ftk_status load_input_instants_keep(struct load_target *target, kiln_txn *txn,
-                                    const struct input_binding *binding);
-
-/* The size of a file's name without an ending such as ".gz". */
-size_t load_input_plain_name_size(const char *name);
-
 #endif
