@@ -150,7 +150,7 @@ may_name_column(const struct trial *trial, const struct row *row)
 
     if (row->count != 1 || row->comment)
         return false;
-    return is_one_word || is_prose;
+    return is_one_word || (is_prose && *row[1].start != '"');
 }
 
 /*

@@ -437,44 +437,37 @@ header_check(const struct load_input *input)
     return input__header_refuse(input, "");
 }
 
-/* The line of the first row if it may be a second header or a row of units, and otherwise 0.
- * Such a row has no number or date, and has words in columns that otherwise have those. */
-static uint64_t
-second_header_find(const struct load_input *input)
+/* Whether the first row has no number or date, and has a word in a column that otherwise has. */
+static bool
+has_second_header(const struct load_input *input)
 {
     enum { HEADER_ROWS_MAX = 3 };
-    const uint32_t width = input__field_count(&input->fields);
     const uint64_t line = input->body_place.line;
-    size_t above_values = 0, above_words = 0;
+    bool is_above_values = false;
 
-    for (uint32_t i = 0; i < width; i++) {
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_evidence *evidence = &input__field(&input->fields, i)->evidence;
+        const struct ftk_text cell = {evidence->first.text, evidence->first.size};
         const uint64_t words = evidence->judged - evidence->typed - evidence->marked;
-        const bool is_marker =
-            input__is_marker((struct ftk_text){evidence->first.text, evidence->first.size});
 
         if (evidence->first.line != line)
             continue;
         if (evidence->odd.line != line) /* the cell has a type */
-            return 0;
-        if (!is_marker && words <= HEADER_ROWS_MAX && words < evidence->typed)
-            above_values++;
-        else
-            above_words++;
+            return false;
+        if (words <= HEADER_ROWS_MAX && words < evidence->typed)
+            is_above_values |= !input__resembles_value(input, cell);
     }
-    if (above_values == 1) /* one odd value among texts is more likely data */
-        return above_words == 0 && width > 1 ? line : 0;
-    return above_values > 1 ? line : 0;
+    return is_above_values;
 }
 
 static ftk_status
 second_header_check(const struct load_input *input)
 {
-    const uint64_t line = second_header_find(input);
+    const uint64_t line = input->body_place.line;
 
-    if (line == 0 || input->header_line == 0)
+    if (input->header_line == 0 || input->options.skip_given)
         return FTK_OK;
-    if (input->options.skip_given || input->dumped)
+    if (input->dumped || !has_second_header(input))
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
                     "line %" PRIu64 " may be a second header or a row of units; --skip %" PRIu64

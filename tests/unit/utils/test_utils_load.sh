@@ -51,7 +51,7 @@ gives 'Item,N\ntea,1\nKöln,2\n' "$two" --fields item,n
 says notes.txt 'skipped as a header'
 gives ',a,a,"b\r\nc"\n1,2,3,4\n' '{"column1":1,"a":2,"a_2":3,"b c":4}'
 gives 'a,b,,,,\nx,y,,,,\n\n,z,,,,\n' '{"a":"x","b":"y"}{"b":"z"}'
-gives '\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}' --fields a,b
+gives '\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}' --fields a,b --long-rows
 gives 'Source,Bank\n\na,b,c\nx,y,z\n' '{"a":"x","b":"y","c":"z"}'
 says notes.txt '"Source,Bank" is skipped as a title'
 gives '1,x\n2,y\n' '{"column1":1,"column2":"x"}{"column1":2,"column2":"y"}' --no-header

@@ -66,7 +66,7 @@ says err.txt '--skip 0 gives each file a header'
 files p1.csv 'k,n\na,1\n' p2.csv 'b,NA\n'
 for order in 'in/p1.csv in/p2.csv' 'in/p2.csv in/p1.csv'; do
     gives '"k":"a","n":1 "k":"b"' "record load c $order" "record load c $order --null NA --fields k,n"
-    says err.txt 'no name in common'
+    says err.txt 'line 1 may be the header or data'
 done
 files part-0 '1,a\n' part-1 '2,b\n'
 gives '"n":1,"t":"a" "n":2,"t":"b"' 'record load c in' 'record load c in --fields n,t'

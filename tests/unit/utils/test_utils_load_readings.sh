@@ -111,7 +111,7 @@ says err.txt '--skip 0 loads it as data, --skip 1 makes it the header, and --ski
     fault "units: $(cat notes.txt)"
 printf 'item,weight\n,kg\ntea,2\nrice,4\n' >f
 run 1 record load none c f --dry-run
-printf 'item,weight\noil,unknown\ntea,2\nrice,4\n' >f
+printf 'item,weight\noil,NA\ntea,2\nrice,4\n' >f
 run 0 record load none c f --dry-run
 
 # ---- a cell too many in every row
