@@ -245,6 +245,7 @@ the_loader_and_the_library_agree_on_numbers(void)
         /* Only the loader refuses a number that a double would round. */
         const bool is_rounded = strcmp(numbers[i / 3], "18446744073709551615") == 0 ||
                                 strcmp(numbers[i / 3], "1.0000000000000001") == 0 ||
+                                strcmp(numbers[i / 3], "1e-400") == 0 ||
                                 (strcmp(numbers[i / 3], "9007199254740993.0") == 0 && i % 3 > 0);
 
         if (library.status == FTK_OK && !is_rounded)

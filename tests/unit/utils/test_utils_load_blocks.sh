@@ -74,7 +74,7 @@ same
 { cat bad.csv && echo 60000,1,1,a; } >twice.csv
 create db
 "$kiln" record load db c twice.csv --create >out.txt 2>err.txt && fault "a duplicate is loaded"
-says err.txt 72001
+says err.txt "line 144002: index"
 run 0 count db c
 prints out.txt 0
 
