@@ -97,8 +97,8 @@ is_number_text(const kiln_item *item)
 static kiln_status
 affinity_check(kiln_sql *sql, const struct sql_column *column, const kiln_item *item)
 {
-    const bool is_number =
-        item->type == KILN_INT || (item->type == KILN_DOUBLE && !isnan(item->real));
+    const bool is_real = item->type == KILN_DOUBLE && !isnan(item->real);
+    const bool is_number = is_real || item->type == KILN_INT || item->type == KILN_BOOL;
 
     if (column->affinity == SQL_AFFINITY_TEXT && is_number)
         return sql_fail(sql, KILN_CONSTRAINT, "column %s has a number that is not stored as a text",

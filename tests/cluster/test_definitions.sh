@@ -138,6 +138,14 @@ ends 1 'table t, record 1: column price has a number that is stored as a text *1
 works sql 'UPDATE t SET price = price'
 ends 0 ok check
 
+db=$PWD/boolean.db
+works 'record load' t --create --type flag:any <<<'{"flag":true}'
+works sql 'ALTER TABLE t ADD COLUMN note'
+works put kiln.sql t $'CREATE TABLE t(flag TEXT, note)\n;VALUES(\'flexible types\')'
+ends 1 'table t, record 1: column flag has a number that is not stored as a text *1 finding' check
+works sql 'UPDATE t SET flag = flag'
+ends 0 ok check
+
 db=$PWD/renamed.db
 works sql --create 'CREATE TABLE people(a INTEGER NOT NULL, b TEXT, CHECK (a > 0)); CREATE VIEW own AS SELECT mine(1)'
 works 'record load' other --create <<<'{"a":1,"b":"x"}'
