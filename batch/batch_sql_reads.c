@@ -18,7 +18,7 @@
 #include "batch/schema_fill.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "internal/kiln_foreign.h"
+#include "internal/kiln_foreign_values.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
 #include "sql/sql_partitions.h"
@@ -335,7 +335,7 @@ keeps_types(const struct selection *selection, kiln_field field)
     return false;
 }
 
-/* Compare and sort the columns as the client's own query will (kiln_foreign.h). */
+/* Compare and sort the columns as the client's own query will (kiln_foreign_values.h). */
 static void
 selection_show(const struct selection *selection, kiln_query *query)
 {

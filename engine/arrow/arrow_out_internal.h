@@ -154,7 +154,8 @@ void arrow__node_free(struct arrow_node *node);
 ftk_status arrow__member_add(struct arrow_out *result, struct arrow_node *parent,
                              struct ftk_text name, struct arrow_node **node_out);
 struct arrow_node *arrow__member_find(struct arrow_node *parent, struct ftk_text name);
-/* Find or add a member, or else an entry of the rest.  *node_out is NULL for a field that is not among the fixed columns. */
+/* Find or add a member, or else an entry of the rest.  *node_out is NULL for a field that is not
+ * among the fixed columns. */
 ftk_status arrow__member_get(struct arrow_out *result, struct arrow_node *parent,
                              struct ftk_text name, struct arrow_node **node_out);
 ftk_status arrow__element_get(struct arrow_out *result, struct arrow_node *list,

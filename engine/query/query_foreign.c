@@ -9,7 +9,7 @@
 #include "engine/query/query_record.h"
 #include "engine/records/search/index_range.h"
 #include "ftk/datetime.h"
-#include "internal/kiln_foreign.h"
+#include "internal/kiln_foreign_values.h"
 #include "internal/kiln_frontend.h"
 
 enum { INSTANT_BYTES_MIN = 17, INSTANT_BYTES_MAX = 26, INSTANT_BUFFER_BYTES = 80 };

@@ -2,7 +2,8 @@
 /*
  * engine/query/query_foreign.h -- kiln_query_show: a foreign value counts as its twin.
  *
- * kiln_foreign.h defines *foreign*, *twin* and *marked*.  A slot of kiln_query_show is *shown*.
+ * kiln_foreign_values.h defines *foreign*, *twin* and *marked*.  A slot of kiln_query_show is
+ * *shown*.
  *
  * A record is easy: its cell is replaced.  But an index has the foreign values of a part after all
  * others, far from their twins:

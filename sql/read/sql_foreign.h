@@ -2,14 +2,14 @@
 /*
  * sql/read/sql_foreign.h -- declared columns that may have values of types which SQL lacks.
  *
- * include/internal/kiln_foreign.h defines *foreign*, *twin* and *marked*.  Every query that compares
+ * kiln_foreign_values.h defines *foreign*, *twin* and *marked*.  Every query that compares
  * or sorts such a column sees the twins.  A lookup in a unique index does not, so in a table that
  * is not marked, a key that may be a twin is sought with a query.
  */
 #ifndef SQL_FOREIGN_H
 #define SQL_FOREIGN_H
 
-#include "internal/kiln_foreign.h"
+#include "internal/kiln_foreign_values.h"
 #include "sql/sql_read_internal.h"
 
 /* kiln_query_show, if the column is of that kind.  It may be SQL_ROWID. */

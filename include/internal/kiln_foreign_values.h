@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_foreign.h -- queries that see a column as SQL shows it.  kiln.h has the conventions.
+ * kiln_foreign_values.h -- queries that see a column as SQL shows it.  kiln.h has the conventions.
  *
  * A boolean, an instant or an object is *foreign* in a table's column that takes any value of SQL.
  * SQL shows it as its *twin*: 0 or 1, the instant's text, or JSON text.  No write stores a foreign
  * value, but the tables of earlier releases may have them.  A table is *marked* in `kiln.schema`
  * if it has none (docs/internals/format.md, 2.8).
  */
-#ifndef KILN_FOREIGN_H
-#define KILN_FOREIGN_H
+#ifndef KILN_FOREIGN_VALUES_H
+#define KILN_FOREIGN_VALUES_H
 
 #include "kiln.h"
 
