@@ -58,6 +58,7 @@ include mk/follow.mk
 include mk/python.mk
 include mk/node.mk
 include mk/rust.mk
+include mk/go.mk
 include mk/deps.mk
 include mk/packages.mk
 include mk/docs.mk
@@ -76,6 +77,7 @@ help:
 	@echo '  install, uninstall  set PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo '  wheel, npm, deb     packages, in $(PACKAGES)'
 	@echo '  crate               the Rust package with the sources of libkiln, in $(PACKAGES)'
+	@echo '  go-package          the Go module with the static library, in $(PACKAGES)'
 	@echo '  docs                the manual as a site with search, in $(BUILD)/docs/site'
 	@echo '  dist, clean         write a source archive; remove $(BUILD)'
 	@echo 'Try:'
@@ -87,6 +89,7 @@ help:
 	@echo '  NAME.run            one test, such as tests/unit/ftk/test_ftk_base.run'
 	@echo '  test-node           only the tests of the Node binding'
 	@echo '  test-rust           only the tests of the Rust crate, with clippy and rustfmt'
+	@echo '  test-go             only the tests of the Go module, with gofmt, go vet and the race detector'
 	@echo '  test-aarch64        the unit tests of the engine and SQL under qemu; AARCH64_TESTS selects some'
 	@echo '  test-packages       install and run each kind of package; WAYS selects some'
 	@echo '  asan, tsan          the tests under ASan and UBSan; under TSan'
@@ -115,6 +118,7 @@ help:
 	@echo '  bench-sql           TPC-H and short statements, against SQLite'
 	@echo '  bench-node          the Node binding, against better-sqlite3'
 	@echo '  bench-rust          the Rust crate, against the same loops in C'
+	@echo '  bench-go            the Go module, against bbolt; BENCH_ARGS=-help'
 	@echo '  bench-shapes        the statements that ORMs write, against sqlite3; BENCH_ARGS=--help'
 	@echo '  bench-connect       a connection for each request from Python, against sqlite3; BENCH_ARGS=--help'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'

@@ -15,13 +15,16 @@ DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,np
 # Debian 12 also has a later Rust, whose packages conflict with these.
 DEPS_RUST  := librust-tokio-dev $(if $(wildcard /var/lib/dpkg/info/rustc-web.list), \
               cargo-web rust-web-clippy rustfmt-web,rustc cargo rust-clippy rustfmt)
+# The Go module has no dependency.  Its example needs Raft, and its benchmark bbolt.
+DEPS_GO    := golang-go git golang-github-hashicorp-raft-dev golang-github-hashicorp-go-msgpack-dev \
+              golang-github-coreos-bbolt-dev
 DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
               zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
               zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \
-              btrfs-progs $(DEPS_DOCS) $(DEPS_RUST)
+              btrfs-progs $(DEPS_DOCS) $(DEPS_RUST) $(DEPS_GO)
 DEPS_LINT  := clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
               librocksdb-dev libsqlcipher-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

@@ -7,7 +7,7 @@ faults=0
 # without FOLDER -- source files below it that do not say it
 without() {
     find "$1" \( -name '*.c' -o -name '*.h' -o -name '*.cc' -o -name '*.sh' -o -name '*.py' \
-        -o -name '*.hpp' -o -name '*.js' -o -name '*.ts' -o -name '*.rs' \) \
+        -o -name '*.hpp' -o -name '*.js' -o -name '*.ts' -o -name '*.rs' -o -name '*.go' \) \
         -not -path "$1/build*/*" -not -path '*/.git/*' | while read -r file; do
         { read -r first; read -r second; } <"$file"
         [[ $first$second == *'SPDX-License-Identifier: Apache-2.0'* ]] || echo "$file"

@@ -35,7 +35,7 @@ check() {
         print "$file: blanks at the end of a line\n" if $text =~ /[ \t]$/m;
         print "$file: no newline at the end\n" if $text !~ /\n\z/;' 2>&1) | grep . && bad=1
     duplicates=$(grep -v -E '/(corpus|golden)/' list.txt | sed 's|.*/||' |
-        grep -v -x -E 'README\.md|Makefile|\.gitignore|package\.json|pyproject\.toml|__init__\.py' |
+        grep -v -x -E 'README\.md|Makefile|\.gitignore|go\.mod|package\.json|pyproject\.toml|__init__\.py' |
         sort | uniq -d)
     for file in $duplicates; do
         echo "more than one file is called $file:" $(grep -E "(^|/)${file//./\\.}\$" list.txt)
