@@ -5,7 +5,10 @@
  * SQLite evaluates CHECK, generated columns, index keys, RETURNING and DO UPDATE on it, with the
  * columns' affinities and collations.  A query that is stepped again gets the next such row.
  */
+#include "sql/parse/sql_sources.h"
 #include "sql/sql_write_internal.h"
+
+enum { SQLITE_HAVING_ALONE = 3039000 }; /* without GROUP BY */
 
 struct cursor {
     sqlite3_vtab_cursor base;
@@ -153,37 +156,54 @@ sql_one_row_register(struct sql_table *table)
     return KILN_OK;
 }
 
-/* SQLite accepts HAVING only with an aggregate.  A window function would wait for further rows. */
+/* Does a query on the table of one row have an aggregate?  -1 if memory is short. */
+static int
+aggregates(kiln_sql *sql, const char *text)
+{
+    /* Only then SQLite accepts HAVING.  Older versions never do, but return a row for no input. */
+    const bool compiles = sqlite3_libversion_number() >= SQLITE_HAVING_ALONE;
+    char *query = sqlite3_mprintf(compiles ? "%s HAVING 1" : "SELECT EXISTS (%s)", text);
+    sqlite3_stmt *probe = NULL;
+
+    if (query == NULL)
+        return -1;
+    const bool does = compiles
+                          ? sqlite3_prepare_v2(sql->sqlite, query, -1, &probe, NULL) == SQLITE_OK
+                          : sql_ask(sql, query) > 0;
+
+    sqlite3_finalize(probe);
+    sqlite3_free(query);
+    return does;
+}
+
+/* An aggregate or a window function would wait for further rows. */
 kiln_status
 sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out)
 {
-    kiln_status rc = sql_prepare(sql, text, statement_out);
-    bool has_call = false, aggregates = false;
+    struct sql_tree *tree = NULL;
+    bool has_call = false;
+    kiln_status rc;
 
-    for (struct sql_token at = sql_token_verb(text); at.kind != SQL_END && rc == KILN_OK;) {
-        struct sql_token next = sql_token_after(at);
-        has_call |= at.kind != SQL_OTHER && next.text[0] == '(' && !sql_token_is(at, "SELECT") &&
-                    !sql_token_is(at, "kiln$excluded");
-        aggregates |= at.text[0] == ')' && sql_token_is(next, "OVER");
-        bool is_query =
-            at.text[0] == '(' && (sql_token_is(next, "SELECT") || sql_token_is(next, "WITH"));
-        has_call |= is_query;
-        at = is_query ? sql_token_skip(at) : next;
+    SQL_TRY(sql_tree_take(sql, text, &tree));
+    SQL_TRY(sql_prepare(sql, text, statement_out));
+    const struct sql_node *select = sql_query_select(tree->root->first);
+    int waits = 0;
+
+    SQL_EACH_NODE (call, tree->root, TREE_BIT(TREE_CALL)) {
+        has_call |= !sql_token_is(call->name, "kiln$excluded");
+        waits |= sql_node_child(call, TREE_WINDOW) != NULL && sql_scope_of(call) == select;
     }
-    if (has_call && rc == KILN_OK) {
-        char *grouped = sqlite3_mprintf("%s HAVING 1", text);
-        sqlite3_stmt *probe = NULL;
-        rc = grouped != NULL ? KILN_OK : sql_no_memory(sql);
-        aggregates |= rc == KILN_OK &&
-                      sqlite3_prepare_v2(sql->sqlite, grouped, -1, &probe, NULL) == SQLITE_OK;
-        sqlite3_finalize(probe);
-        sqlite3_free(grouped);
-    }
-    if (!aggregates)
-        return rc;
+    if (has_call && waits == 0)
+        waits = aggregates(sql, text);
+    if (waits == 0)
+        goto out;
     sqlite3_finalize(*statement_out);
     *statement_out = NULL;
-    return sql_fail(sql, KILN_INVALID, "misuse of an aggregate or window function");
+    rc = waits < 0 ? sql_no_memory(sql)
+                   : sql_fail(sql, KILN_INVALID, "misuse of an aggregate or window function");
+out:
+    sql_tree_release(tree);
+    return rc;
 }
 
 kiln_status

@@ -60,6 +60,11 @@ line_run(char *line, const char *next, kiln_sql *second, kiln_sql *untrusted)
 {
     kiln_txn *txn;
 
+    if (strncmp(line, "3.39> ", 6) == 0) {
+        if (sqlite3_libversion_number() < 3039000)
+            return;
+        line += 6;
+    }
     if (strncmp(line, "json> ", 6) == 0) {
         char *json = line + 6 + strcspn(line + 6, " ");
         *json++ = '\0';

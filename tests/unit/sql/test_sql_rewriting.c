@@ -65,8 +65,10 @@ static void
 a_flag_of_another_table_keeps_its_truth(void)
 {
     start();
-    CHECK_STR(ask(sql, "SELECT o.k FROM t FULL JOIN o USING (flag) WHERE NOT flag"), "2");
-    CHECK_STR(ask(sql, "SELECT t.k FROM t FULL JOIN o USING (flag) WHERE flag"), "1");
+    if (sqlite3_libversion_number() >= 3039000) {
+        CHECK_STR(ask(sql, "SELECT o.k FROM t FULL JOIN o USING (flag) WHERE NOT flag"), "2");
+        CHECK_STR(ask(sql, "SELECT t.k FROM t FULL JOIN o USING (flag) WHERE flag"), "1");
+    }
     CHECK_STR(ask(sql, "INSERT INTO t(k) SELECT k FROM o WHERE NOT flag RETURNING k"), "2");
     CHECK_STR(ask(sql, "INSERT INTO t(s) SELECT 'x' AS flag FROM (SELECT 1) WHERE flag RETURNING s;"
                        "INSERT INTO t(s) SELECT 'x' AS flag WHERE flag RETURNING s"),

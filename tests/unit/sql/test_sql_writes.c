@@ -472,12 +472,15 @@ native_has_orphan(void)
  * - After a failed statement, it may refuse a COMMIT although every row has its parent.
  * - After REPLACE has deleted a row, it may find a conflict with the row itself, in a partial
  *   index or one on an expression, or if foreign keys are on.
+ * - In 3.38, a foreign key that fails in a statement with RETURNING has the code SQLITE_ERROR.
  */
 static bool
 native_is_wrong(const char *script, const char *wanted, const char *got)
 {
     const char *message = sqlite3_errmsg(native), *earlier = sqlite3_str_value(history);
 
+    if (strstr(wanted, " code 1,") == wanted && strstr(got, " code 19") == got)
+        return strcmp(message, "FOREIGN KEY constraint failed") == 0;
     if (strstr(got, " code 0") != NULL && strstr(wanted, " code 19") == wanted) {
         if (strcmp(script, "COMMIT") == 0)
             return !native_has_orphan();
