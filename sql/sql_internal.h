@@ -721,6 +721,8 @@ kiln_status sql_shadow_add_named(kiln_sql *sql, sqlite3 *shadow, const char *tex
 /* Finds an index whatever the case of its name; info_out->index is 0 if there is none.  The paths
  * of *info_out are not valid. */
 kiln_status sql_index_find(kiln_sql *sql, const char *name, kiln_index_info *info_out);
+/* The same, also for the name that SQLite gives to a constraint's index.  It is in sql_describe.c. */
+kiln_status sql_index_resolve(kiln_sql *sql, const char *name, kiln_index_info *info_out);
 /* Visits the indexes of a table, or with NULL all.  The visitor may change the dictionary. */
 kiln_status sql_indexes_visit(kiln_sql *sql, const struct sql_table *table,
                               kiln_status (*visit)(void *context, const kiln_index_info *index),

@@ -33,6 +33,22 @@ is_in_other_schema(const struct sql_source *source)
     return source->schema.size > 0 && !sql_token_names(source->schema, "main");
 }
 
+/* SQLite refuses a schema before the target of a write in a trigger.  It needs none unless an
+ * attached table has the same name. */
+static bool
+must_stay_bare(kiln_sql *sql, const struct sql_source *source)
+{
+    const struct sql_node *top = source->node;
+
+    if (top->parent->kind == TREE_FROM || top->parent->kind == TREE_IN)
+        return false;
+    while (top->parent != NULL)
+        top = top->parent;
+    return sql_token_defines(sql_token_at(top->span.text)) &&
+           sqlite3_table_column_metadata(sql->sqlite, NULL, source->table->name, NULL, NULL, NULL,
+                                         NULL, NULL, NULL) != SQLITE_OK;
+}
+
 static kiln_status
 source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
@@ -47,7 +63,7 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return KILN_OK;
     if (source->schema.size == 0 && sql_name_is_native(sql, name))
         return KILN_OK;
-    if (source->schema.size == 0 && sql->has_attached)
+    if (source->schema.size == 0 && sql->has_attached && !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));
     sql->has_index_hints |= indexed != NULL;
@@ -55,7 +71,7 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return KILN_OK;
     (void)sql_token_name(indexed->name, other);
     kiln_status rc = sql_read(sql);
-    rc = rc == KILN_OK ? sql_index_find(sql, other, &index) : rc;
+    rc = rc == KILN_OK ? sql_index_resolve(sql, other, &index) : rc;
     if (rc != KILN_OK || index.index == 0 || index.container != source->table->container)
         return rc;
     const bool ends_comment = strstr(other, "*/") != NULL;

@@ -91,7 +91,7 @@ sql_offer_index_choose(struct sql_offer *offer)
         offer->choice.flags |= SQL_PLAN_NOT_INDEXED;
         return KILN_OK;
     }
-    const kiln_status rc = sql_index_find(sql, search.index, &index);
+    const kiln_status rc = sql_index_resolve(sql, search.index, &index);
 
     if (rc == KILN_OK && index.index != 0 && index.container == offer->table->container)
         offer->choice.index = index.index;

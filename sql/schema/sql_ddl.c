@@ -106,6 +106,8 @@ index_create(const struct ddl *ddl, struct sql_table *table)
     kiln_index_info other;
     kiln_status rc;
 
+    if (sql_table_find(sql, ddl->name) != NULL || sql_object_find(sql, SQL_VIEW, ddl->name) != NULL)
+        return sql_fail(sql, KILN_INVALID, "there is already a table named %s", ddl->name);
     SQL_TRY(sql_index_name_free(sql, ddl->name));
     SQL_TRY(sql_index_find(sql, ddl->name, &other));
     if (other.index == 0) {
@@ -122,7 +124,7 @@ static kiln_status
 index_drop(const struct ddl *ddl)
 {
     kiln_index_info index;
-    kiln_status rc = sql_index_find(ddl->sql, ddl->name, &index);
+    kiln_status rc = sql_index_resolve(ddl->sql, ddl->name, &index);
 
     if (rc != KILN_OK || (index.index == 0 && ddl->conditional))
         return rc;
@@ -542,7 +544,7 @@ done_check(const struct ddl *ddl, bool *done_out)
     SQL_TRY(sql_refresh(sql));
     if (ddl->action == CREATE_INDEX || ddl->action == DROP_INDEX) {
         kiln_index_info index = {.size = sizeof(index)};
-        SQL_TRY(sql_index_find(sql, ddl->name, &index));
+        SQL_TRY(sql_index_resolve(sql, ddl->name, &index));
         struct sql_table *table =
             index.index != 0 ? sql_table_of_container(sql, index.container) : NULL;
         if (table != NULL && !drops)
@@ -621,8 +623,10 @@ is_native(const struct ddl *ddl)
     if (ddl->sql->has_attached && ddl->action == DROP_INDEX &&
         sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
         return false;
+    const bool is_stored =
+        ddl->action == DROP_OBJECT && sql_object_find(ddl->sql, ddl->type, ddl->name) != NULL;
     char *text = sqlite3_mprintf("DROP %.*s %s\"%w\"", (int)ddl->kind.size, ddl->kind.text,
-                                 ddl->action == DROP_OBJECT ? "temp." : "", ddl->name);
+                                 is_stored ? "temp." : "", ddl->name); /* which would hide it */
     bool found =
         text != NULL && sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK;
     sqlite3_finalize(statement);

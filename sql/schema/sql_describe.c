@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/schema/sql_describe.c -- the pragmas that describe a table, from its definition. */
 #include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
 
 #define WIDTH_OF(row) (uint32_t)(sizeof(row) / sizeof(*(row)))
 
@@ -166,4 +167,53 @@ sql_index_parts_list(const struct sql_table *table, const char *name, uint32_t w
     kiln_status rc = *is_done_out ? parts_list(table, key, width, rows) : KILN_OK;
     sql_arena_free(&arena);
     return rc;
+}
+
+/* ---- names such as sqlite_autoindex_films_1 -------------------------------------------------- */
+
+struct automatic {
+    const struct sql_table *table;
+    const struct sql_key *key;
+    kiln_index_info *found;
+};
+
+static kiln_status
+automatic_match(void *context, const kiln_index_info *index)
+{
+    const struct automatic *sought = context;
+    const struct sql_key *key = sought->key;
+    bool matches = index->part_count == key->count && sql_index_constraint(sought->table, index);
+
+    for (uint32_t i = 0; i < key->count && matches; i++)
+        matches = sql_column_of_part(sought->table, &index->parts[i]) == key->parts[i].column;
+    if (matches)
+        *sought->found = *index;
+    return KILN_OK;
+}
+
+kiln_status
+sql_index_resolve(kiln_sql *sql, const char *name, kiln_index_info *info_out)
+{
+    static const char prefix[] = "sqlite_autoindex_";
+    const char *number = strrchr(name, '_');
+    char owner[SQL_NAME_BYTES];
+    kiln_status rc = sql_index_find(sql, name, info_out);
+
+    if (rc != KILN_OK || sqlite3_strnicmp(name, prefix, (int)strlen(prefix)) != 0)
+        return rc;
+    const char *first = name + strlen(prefix);
+
+    sqlite3_snprintf(sizeof(owner), owner, "%.*s", number > first ? (int)(number - first) : 0,
+                     first);
+    struct sql_table *table = sql_table_find(sql, owner);
+
+    if (table != NULL)
+        rc = sql_table_load(table);
+    if (rc != KILN_OK || table == NULL || table->definition == NULL)
+        return rc;
+    for (const struct sql_key *key = table->definition->keys; key != NULL; key = key->next)
+        if (sqlite3_stricmp(key->name, name) == 0)
+            return sql_indexes_visit(sql, table, automatic_match,
+                                     &(struct automatic){table, key, info_out});
+    return KILN_OK;
 }

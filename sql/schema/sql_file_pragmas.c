@@ -98,9 +98,10 @@ sql_file_pragma_query(const char *name)
         {"page_count", "SELECT page_count FROM kiln$pages"},
         {"freelist_count", "SELECT freelist_count FROM kiln$pages"},
         /* kiln's own use of the schema temp does not count. */
-        {"database_list", "SELECT * FROM pragma_database_list WHERE name <> 'temp' OR EXISTS "
-                          "(SELECT 1 FROM pragma_table_list WHERE schema = 'temp' AND "
-                          "name <> 'sqlite_temp_schema')"},
+        {"database_list",
+         "SELECT * FROM pragma_database_list WHERE name <> 'temp' OR EXISTS "
+         "(SELECT 1 FROM pragma_table_list WHERE schema = 'temp' AND "
+         "name <> 'sqlite_temp_schema') OR EXISTS (SELECT 1 FROM sqlite_temp_master)"},
         {"integrity_check", "SELECT finding AS integrity_check FROM kiln$findings"},
         {"quick_check", "SELECT finding AS quick_check FROM kiln$findings"}};
 

@@ -134,7 +134,6 @@ columns_fill(struct sql_scan *scan)
 static kiln_status
 index_fill(struct sql_scan *scan)
 {
-    static const char automatic[] = "sqlite_autoindex_";
     const char *name = scan->argument != NULL ? scan->argument : "";
     kiln_sql *sql = scan->sql;
     bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql->has_temp_names;
@@ -145,15 +144,10 @@ index_fill(struct sql_scan *scan)
 
     if (rc != KILN_OK || scan->rows->count > 0)
         return rc;
-    SQL_TRY(sql_index_find(sql, name, &index));
+    SQL_TRY(sql_index_resolve(sql, name, &index));
     struct sql_table *owner =
         index.index != 0 ? sql_table_of_container(sql, index.container) : NULL;
     sqlite3_snprintf(sizeof(table), table, "%s", owner != NULL ? owner->name : name);
-    if (sqlite3_strnicmp(name, automatic, sizeof(automatic) - 1) == 0) {
-        const char *first = name + sizeof(automatic) - 1, *end = strrchr(first, '_');
-        sqlite3_snprintf(sizeof(table), table, "%.*s", end != NULL ? (int)(end - first) : 0, first);
-        owner = sql_table_find(sql, table);
-    }
     if (may_be_hidden && owner != NULL)
         SQL_TRY(sql_table_load(owner));
     else

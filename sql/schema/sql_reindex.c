@@ -104,40 +104,20 @@ out:
     return rc;
 }
 
-/* The table of a name such as sqlite_autoindex_films_1; NULL: there is no such index. */
-static kiln_status
-autoindex_find(kiln_sql *sql, char *name, struct sql_table **table_out)
-{
-    static const char prefix[] = "sqlite_autoindex_";
-    char *last = strrchr(name, '_');
-
-    *table_out = NULL;
-    if (sqlite3_strnicmp(name, prefix, (int)strlen(prefix)) != 0 || last < name + strlen(prefix))
-        return KILN_OK;
-    *last = '\0';
-    struct sql_table *table = sql_table_find(sql, name + strlen(prefix));
-    *last = '_';
-    kiln_status rc = table != NULL ? sql_table_load(table) : KILN_OK;
-    unsigned long number = strtoul(last + 1, NULL, 10);
-    if (rc == KILN_OK && table != NULL && number < 64 && (table->autoindexes >> number & 1) != 0)
-        *table_out = table;
-    return rc;
-}
-
 /* The table of kiln that has this name, or an index of this name; NULL: none has. */
 static kiln_status
 table_find(kiln_sql *sql, char *name, struct sql_table **table_out)
 {
-    kiln_index_info index = {.size = sizeof(index)};
+    kiln_index_info index;
 
     *table_out = sql_table_find(sql, name);
     if (*table_out != NULL)
         return KILN_OK;
-    kiln_status rc = sql_index_find(sql, name, &index);
-    if (rc != KILN_OK || index.index == 0)
-        return rc == KILN_OK ? autoindex_find(sql, name, table_out) : rc;
-    *table_out = sql_table_of_container(sql, index.container);
-    return KILN_OK;
+    const kiln_status rc = sql_index_resolve(sql, name, &index);
+
+    if (rc == KILN_OK && index.index != 0)
+        *table_out = sql_table_of_container(sql, index.container);
+    return rc;
 }
 
 static kiln_status

@@ -434,6 +434,8 @@ sql_master_redirect(kiln_sql *sql, const char *text, char **text_out)
     for (const struct sql_source *at = sources.items; at != SQL_ITEMS_END(&sources); at++) {
         if (!is_redirected(at))
             continue;
+        if (at->node->parent->kind != TREE_FROM && at->node->parent->kind != TREE_IN)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "table sqlite_master may not be modified"));
         SQL_TRY(*text_out == NULL ? sql_copy(sql, text, text_out) : KILN_OK);
         name_redirect(sources.tree->text, at->name, *text_out);
     }

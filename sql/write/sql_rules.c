@@ -149,7 +149,7 @@ key_matches(const struct sql_table *table, const struct sql_unique *unique, uint
     if (unique->text != NULL)
         return sql_index_part(unique->text, (int)part, &own) && sql_spans_equal(own, key);
     struct sql_token name = sql_token_at(key.text);
-    if (sql_token_after(name).text[0] == '.')
+    while (sql_token_after(name).text[0] == '.')
         name = sql_token_after(sql_token_after(name));
     return sql_token_after(name).text >= key.end && sql_token_names(name, column->name);
 }

@@ -721,7 +721,8 @@ record_rewrite(struct sql_row *row, struct sql_column *added, bool checks)
         goto out;
     SQL_TRY(sql_conflicts_resolve(row));
     SQL_TRY(record_store(row));
-    if (added != NULL && sql_enforces_references(sql))
+    if (added != NULL && sql_enforces_references(sql) &&
+        kiln_record_find(row->record, added->path[0], 0, &(kiln_item){0}) == KILN_OK)
         rc = sql_references_add(row, (int)(added - row->table->columns));
 out:
     return rc;
