@@ -145,7 +145,8 @@ out:
 
 /* ---- BACKFILL index from duplicate ---- */
 
-/* *from_inout becomes the id at which the next page begins, or 0. */
+/* *from_inout becomes the id at which the next page begins, or 0.  A failed index has no claims,
+ * and undoes the change once the backfill has ended. */
 static ftk_status
 page_gather(struct batch_step *step, kiln_index index, uint64_t *from_inout)
 {
@@ -154,6 +155,10 @@ page_gather(struct batch_step *step, kiln_index index, uint64_t *from_inout)
     ftk_status rc;
 
     FTK_TRY(kiln_index_describe(step->txn, index, &info));
+    if (info.state == KILN_INDEX_FAILED) {
+        *from_inout = 0;
+        goto out;
+    }
     FTK_TRY(kiln_record_cursor_open(step->txn, info.container, *from_inout, &cursor));
     for (unsigned records = 0;
          (rc = kiln_record_cursor_next(cursor, from_inout, step->records[0])) == FTK_OK;

@@ -154,6 +154,27 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
+/* A unique index that is being built could refuse at the commit what it accepts from a part now. */
+static ftk_status
+builds_check(const struct batch_step *step)
+{
+    kiln_index numbers[KILN_CONTAINER_INDEXES_MAX];
+    kiln_index_info info = {.size = sizeof(info)};
+    uint32_t count;
+    ftk_status rc;
+
+    FTK_TRY(kiln_index_numbers(step->txn, step->container, NULL, numbers, &count));
+    for (uint32_t i = 0; i < count; i++) {
+        FTK_TRY(kiln_index_describe(step->txn, numbers[i], &info));
+        const bool builds = info.state == KILN_INDEX_BUILDING || info.state == KILN_INDEX_SUSPENDED;
+
+        if (builds && (info.flags & KILN_UNIQUE) != 0)
+            FTK_TRY(FTK_ANSWER(FTK_NOT_LEADER, "the partition is building a unique index"));
+    }
+out:
+    return rc;
+}
+
 ftk_status
 batch__rules_check(const struct batch_operation *operation, struct batch_step *step)
 {
@@ -166,6 +187,8 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     step->rules.has_global = (rule.flags & BATCH_RULE_GLOBAL) != 0;
     if ((rule.flags & ~BATCH_RULE_GLOBAL) != 0 && (operation->flags & BATCH_WRITES))
         return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
+    if (step->locks.rehearses && operation->writes && (operation->flags & BATCH_CONTAINER))
+        FTK_TRY(builds_check(step));
     if (operation->scope == BATCH_BY_ID)
         FTK_TRY(owner_check(step, "id", partition_of_id(step->id, step->rules.share.modulus)));
     if (operation->scope == BATCH_BY_KEY)

@@ -52,27 +52,16 @@ other_take(const struct batch_step *step, uint32_t *partition_out)
 
 /* ---- PREPARE ---- */
 
-static int
-is_unique_build(void *context, const kiln_index_info *info)
-{
-    (void)context;
-    return (info->flags & KILN_UNIQUE) != 0 &&
-           (info->state == KILN_INDEX_BUILDING || info->state == KILN_INDEX_SUSPENDED);
-}
-
-/* A unique index that is being built could refuse at the commit what it accepts now. */
 ftk_status
 batch__prepare_begin(struct batch_step *step)
 {
-    ftk_status rc = kiln_index_each(step->txn, is_unique_build, NULL);
+    ftk_status rc;
 
-    if (rc == FTK_CANCELED)
-        return FTK_ANSWER(FTK_NOT_LEADER, "the partition is building a unique index");
-    if (rc == FTK_OK && step->locks.drains)
+    if (step->locks.drains)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema");
-    if (rc == FTK_OK && step->locks.split == BATCH_SEALING)
+    if (step->locks.split == BATCH_SEALING)
         return FTK_ANSWER(FTK_NOT_LEADER, "the partition is being split");
-    if (rc == FTK_OK && (rc = kiln_savepoint(step->txn)) == FTK_OK)
+    if ((rc = kiln_savepoint(step->txn)) == FTK_OK)
         step->locks.mode = BATCH_PREPARES;
     step->locks.rehearses = rc == FTK_OK;
     return rc;

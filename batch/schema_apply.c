@@ -3,7 +3,8 @@
  * batch/schema_apply.c -- brings one partition to a schema state (schema_change.h).
  *
  * The partition's dictionary is the current schema of its stored state, plus the indexes that it
- * has built and the fields that it conceals for that state's pending change.
+ * has built and the fields that it conceals for that state's pending change.  The index of a large
+ * container is built in the background, and the partition has applied the state once that is ready.
  */
 #include <stdio.h>
 #include <string.h>
@@ -17,16 +18,19 @@
 #include "batch/schema_undo.h"
 #include "batch/split_internal.h"
 #include "engine/records/schema/dict_numbers.h"
+#include "internal/kiln_provisional.h"
 #include "protocol/partitions/partition_claim.h"
 
 enum { FILL_STEPS_MAX = 32 }; /* of one call, after which the caller sees if the state is current */
+enum { BUILD_WAIT_MS = 200 }; /* likewise */
 enum { TEMPORARY_BYTES = sizeof(SCHEMA_TEMPORARY_NAME) + 10 };
 
 /* How a new index is built. */
 enum build {
-    BUILD_NEVER, /* a trial */
-    BUILD_AS_DEFINED,
-    BUILD_NOW, /* a restore ends with all indexes ready */
+    BUILD_NEVER,      /* a trial */
+    BUILD_AS_DEFINED, /* a split's successor has no writers, and must not serve with a build left */
+    BUILD_ONLINE,     /* that of a large container is also built in the background */
+    BUILD_NOW,        /* a restore ends with all indexes ready */
 };
 
 struct decoded {
@@ -297,13 +301,17 @@ keeps_concealed_field(const struct decoded *from, const struct partition_schema 
 }
 
 /* A committed change cannot be refused.  If the records do not allow one of its indexes, a
- * background build fails for the same reason, and SCHEMA reports it. */
+ * background build fails for the same reason, and SCHEMA reports it.  A unique index is built at
+ * once, because a writer could add a duplicate that fails its build. */
 static ftk_status
 index_commit(kiln_txn *txn, const struct partition_index *index, enum build build)
 {
-    bool background = build == BUILD_NEVER || (build == BUILD_AS_DEFINED && index->background);
-    ftk_status rc = index_define(txn, index, index->name, background);
+    bool background = build == BUILD_NEVER || (build != BUILD_NOW && index->background);
+    ftk_status rc;
 
+    if (build == BUILD_ONLINE && !index->unique)
+        background |= kiln_index_wants_background(txn, index->container);
+    rc = index_define(txn, index, index->name, background);
     if (!background && (rc == FTK_EXISTS || rc == FTK_TOOBIG || rc == FTK_CONSTRAINT))
         rc = index_define(txn, index, index->name, true);
     return rc;
@@ -395,24 +403,29 @@ out:
     return rc;
 }
 
-/* An index that replaces one of the same name has a temporary name until the commit. */
+/* An index that replaces one of the same name has a temporary name until the commit.  One that
+ * repeats a background build is refused by the engine, unless that is ready. */
 static ftk_status
 index_prepare(kiln_txn *txn, const struct partition_schema *current,
-              const struct partition_index *index)
+              const struct partition_index *index, enum build build)
 {
     const struct partition_index *other = partition_index_find(
         current, (struct ftk_span){(const uint8_t *)index->name, strlen(index->name)});
+    const bool is_repeated = other != NULL && other->id == index->id;
     char temporary[TEMPORARY_BYTES];
 
     FTK_REQUIRE(!index->background && partition_container_of(current, index->container) != NULL);
     (void)temporary_name(index->id, temporary);
-    return index_define(txn, index,
-                        other != NULL && other->id != index->id ? temporary : index->name, false);
+    if (is_repeated)
+        return index_define(txn, index, index->name, false);
+    return index_define(txn, index, other != NULL ? temporary : index->name,
+                        build == BUILD_ONLINE &&
+                            kiln_index_wants_background(txn, index->container));
 }
 
 /* The trial, which is rolled back, lets the engine check every definition. */
 static ftk_status
-prepare(kiln_txn *txn, const struct decoded *wanted)
+prepare(kiln_txn *txn, const struct decoded *wanted, enum build build)
 {
     const struct decoded from = {.current = wanted->current};
     const struct schema_settings settings = {
@@ -429,7 +442,7 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
     FTK_TRY(kiln_savepoint_rollback(txn));
     for (uint32_t i = 0; i < wanted->pending.index_count; i++)
         if (schema_change_builds(&wanted->current, &wanted->pending.indexes[i]))
-            FTK_TRY(index_prepare(txn, &wanted->current, &wanted->pending.indexes[i]));
+            FTK_TRY(index_prepare(txn, &wanted->current, &wanted->pending.indexes[i], build));
     for (uint32_t i = 0; i < wanted->pending.field_count; i++) {
         const struct partition_field *field = &wanted->pending.fields[i];
 
@@ -512,6 +525,7 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
     struct decoded stored = {0}, wanted = {0};
     struct schema_settings settings = {.schema = &wanted.current, .pending = &wanted.pending};
     struct ftk_buffer bytes = {0};
+    enum build build = BUILD_ONLINE;
     kiln_slice row;
     kiln_coll coll;
     ftk_status rc;
@@ -532,10 +546,13 @@ state_advance(kiln_txn *txn, struct ftk_span state, bool *waits_out)
     settings.is_filling = rc == FTK_OK;
     settings.is_restoring = wanted.state.restoring;
     FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
-    FTK_TRY(change_apply(txn, &stored, settings,
-                         wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
+    if (settings.is_restoring)
+        build = BUILD_NOW;
+    else if (settings.is_filling)
+        build = BUILD_AS_DEFINED;
+    FTK_TRY(change_apply(txn, &stored, settings, build));
     if (wanted.state.pending.size > 0)
-        FTK_TRY(prepare(txn, &wanted));
+        FTK_TRY(prepare(txn, &wanted, build));
     FTK_TRY(schema_texts_apply(txn, coll, &stored.current, &wanted.current));
     FTK_TRY(batch__backfill_begin(txn, &wanted.current, &wanted.pending));
     FTK_TRY(rules_store(txn, coll, &wanted));
@@ -571,6 +588,54 @@ step_commit(kiln_db *db, const struct ftk_span *state, bool *waits_inout, bool *
     return cause.status;
 }
 
+/* Find an index of the change that is still being built, or else 0.  A failed build undoes a
+ * pending change.  That of a committed one is only reported by SCHEMA. */
+static ftk_status
+build_find(kiln_db *db, const struct decoded *wanted, kiln_index *index_out)
+{
+    const bool is_pending = wanted->state.pending.size > 0;
+    const struct partition_schema *schema = is_pending ? &wanted->pending : &wanted->current;
+    kiln_index_info info = {.size = sizeof(info)};
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    *index_out = 0;
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    for (uint32_t i = 0; i < schema->index_count; i++) {
+        const struct partition_index *index = &schema->indexes[i];
+
+        if (is_pending ? !is_prepared(wanted, index) : index->background)
+            continue;
+        FTK_TRY(kiln_index_describe(txn, index->id, &info));
+        if (is_pending && info.state == KILN_INDEX_FAILED)
+            FTK_TRY(FTK_FAIL(info.failure, "%s", info.reason));
+        if (info.state == KILN_INDEX_BUILDING)
+            *index_out = index->id;
+    }
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+/* The next call commits again, which slows a build down.  So this one waits for a while. */
+static ftk_status
+builds_await(kiln_db *db, struct ftk_span state, bool *waits_out)
+{
+    struct decoded wanted = {0};
+    kiln_index index;
+    ftk_status rc;
+
+    FTK_TRY(decoded_read(state, &wanted));
+    FTK_TRY(build_find(db, &wanted, &index));
+    *waits_out = index != 0;
+    if (*waits_out)
+        rc = kiln_index_wait(db, index, BUILD_WAIT_MS, NULL, NULL);
+out:
+    decoded_release(&wanted);
+    /* An index is not found if the partition has a later state, which has dropped it. */
+    return rc == FTK_TIMEOUT || rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 ftk_status
 schema_apply(kiln_db *db, struct ftk_span state)
 {
@@ -579,7 +644,9 @@ schema_apply(kiln_db *db, struct ftk_span state)
 
     for (unsigned steps = 1; rc == FTK_OK && fills && steps < FILL_STEPS_MAX; steps++)
         rc = step_commit(db, NULL, &waits, &fills);
+    if (rc == FTK_OK && !waits && !fills)
+        rc = builds_await(db, state, &waits);
     if (rc == FTK_OK && (waits || fills))
-        rc = FTK_ANSWER(FTK_INUSE, "it waits for prepared transactions, a backfill or a fill");
+        rc = FTK_ANSWER(FTK_INUSE, "it waits for prepared transactions, a fill or an index");
     return rc;
 }

@@ -55,6 +55,7 @@ struct client_call {
     struct client_cursor *cursor;    /* its request may open this (client_cursor.h); or NULL */
 
     bool is_unserved; /* it has timed out, because no node has served it */
+    bool is_patient;  /* a schema change in progress restarts its timeout */
 
     /* Unless the generation is 0, its words were built for this database.  The call then fails with
      * FTK_CONFLICT instead of taking the map of another that has the same name. */

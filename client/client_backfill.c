@@ -18,6 +18,7 @@
 /* A round should end within the ten seconds after which the partitions undo the change, also if one
  * is down.  But it may just be slow, so each timeout gives the next round more time. */
 enum { FETCH_MS = 2000, SEND_MS = 7000, MORE_MS = 1000, LOOK_MS = 20 };
+enum { PATIENT_LOOK_MS = 250 }; /* if the call's own change needs no backfill */
 
 struct backfill {
     struct client_call call;
@@ -122,9 +123,19 @@ out:
     return rc;
 }
 
+/* The cluster undoes a pending change that cannot advance, so the wait ends. */
+static void
+deadline_renew(struct backfill *backfill, struct client_call *call, struct client_job *change)
+{
+    const uint64_t deadline_ms = client__now_ms() + call->client->timeout_ms;
+
+    if (call->is_patient && deadline_ms > change->deadline_ms)
+        call->deadline_ms = change->deadline_ms = deadline_ms;
+    backfill->call.deadline_ms = change->deadline_ms;
+}
+
 static ftk_status
-index_fill(struct backfill *backfill, struct client_exchange *exchange,
-           const struct client_job *change)
+index_fill(struct backfill *backfill, struct client_exchange *exchange, struct client_job *change)
 {
     ftk_status rc = FTK_OK;
 
@@ -133,6 +144,8 @@ index_fill(struct backfill *backfill, struct client_exchange *exchange,
         backfill->from[p] = 1;
     while (!backfill->ended && !change->done && rc == FTK_OK) {
         rc = round_run(backfill);
+        if (rc == FTK_OK)
+            deadline_renew(backfill, exchange->call, change);
         backfill->timeouts += rc == FTK_TIMEOUT;
         rc = rc == FTK_EXISTS || rc == FTK_TIMEOUT ? FTK_OK : rc;
         client__exchange_turn(exchange, false);
@@ -144,8 +157,7 @@ index_fill(struct backfill *backfill, struct client_exchange *exchange,
  * *served_inout is the revision of the last one that needs no more help.  After an error, such as
  * that of a split partition, the next call begins again with a new map. */
 static void
-pending_serve(struct client_exchange *exchange, const struct client_job *change,
-              uint64_t *served_inout)
+pending_serve(struct client_exchange *exchange, struct client_job *change, uint64_t *served_inout)
 {
     struct backfill backfill = {.call = {.client = exchange->call->client,
                                          .deadline_ms = change->deadline_ms,
@@ -156,9 +168,11 @@ pending_serve(struct client_exchange *exchange, const struct client_job *change,
 
     backfill.call.deadline_ms = step_deadline(&backfill, FETCH_MS);
     FTK_TRY(client__map_take(&backfill.call, 0));
-    backfill.call.deadline_ms = change->deadline_ms;
     FTK_TRY(partition_schema_state_decode(ftk_buffer_span(&backfill.call.map->schema), &state));
-    if (state.pending.size == 0 || state.revision == *served_inout)
+    if (state.pending.size == 0)
+        goto out;
+    deadline_renew(&backfill, exchange->call, change);
+    if (state.revision == *served_inout)
         goto out;
     FTK_TRY(partition_schema_read(state.pending, &pending));
     FTK_TRY(FTK_NEW_ARRAY(&backfill.from, backfill.call.map->partition_count));
@@ -191,15 +205,16 @@ client__defines_unique(const struct client_request *request)
 }
 
 void
-client__backfill(struct client_exchange *exchange, const struct client_job *change)
+client__change_await(struct client_exchange *exchange, struct client_job *change, bool backfills)
 {
-    uint64_t look_ms = client__now_ms() + LOOK_MS, served = 0;
+    const uint64_t pause_ms = backfills ? LOOK_MS : PATIENT_LOOK_MS;
+    uint64_t look_ms = client__now_ms() + pause_ms, served = 0;
 
     while (!change->done) {
         client__exchange_turn(exchange, true);
         if (change->done || client__now_ms() < look_ms)
             continue;
         pending_serve(exchange, change, &served);
-        look_ms = client__now_ms() + LOOK_MS;
+        look_ms = client__now_ms() + pause_ms;
     }
 }

@@ -46,7 +46,8 @@ void client__job_of_request(const struct client_call *call, const struct client_
 /* Is the request a schema change with UNIQUE, which may need a backfill? */
 bool client__defines_unique(const struct client_request *request);
 /* Drive an exchange until its schema change is done.  Meanwhile, take the claims of existing
- * records in the change's global indexes to their owners. */
-void client__backfill(struct client_exchange *exchange, const struct client_job *change);
+ * records in the change's global indexes to their owners, and keep a patient call from timing out. */
+void client__change_await(struct client_exchange *exchange, struct client_job *change,
+                          bool backfills);
 
 #endif

@@ -850,8 +850,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
         backfills |= client__defines_unique(&requests[i]);
         client__exchange_add(&exchange, &jobs[i]);
     }
-    if (backfills)
-        client__backfill(&exchange, jobs);
+    if (backfills || (call->is_patient && jobs->command == CLIENT_ALTER))
+        client__change_await(&exchange, jobs, backfills);
     client__exchange_finish(&exchange);
     for (size_t i = 0; i < count; i++) {
         client__claims_commit(call, &jobs[i]);

@@ -47,6 +47,11 @@ ftk_status client_query_sql(struct client_call *call, const struct ftk_span *arg
  * the call's map. */
 ftk_status client_sql_write(struct client_call *call, const struct ftk_span *arguments,
                             size_t count, kiln_reply **reply_out);
+/* Is the text one CREATE INDEX, after any pragmas that turn a setting on or off? */
+bool client_sql_only_indexes(const char *text);
+/* Run such a text on a replicated database, so that its build stops no writer. */
+ftk_status client_sql_index_run(struct client_call *call, struct ftk_span text,
+                                kiln_reply **reply_out);
 /* Free a list of the databases in which it has run.  NULL is fine. */
 struct client_workspace;
 void client_workspaces_free(struct client_workspace *first);

@@ -37,6 +37,7 @@ struct run {
     size_t guards;                      /* that follow the operations in `words` */
     size_t acrosses;                    /* operations ACROSS, which are optional */
     bool writes;
+    bool only_indexes;  /* its text is CREATE INDEX */
     bool has_holder;    /* an operation is HOLDER */
     uint32_t partition; /* of its first write, or else of its first operation */
     bool is_written;    /* that partition is a write's */
@@ -339,6 +340,15 @@ sql_route(struct run *run, kiln_reply **reply_out)
     return sql_write(run, reply_out);
 }
 
+/* A session has its own request ids, and talks to the leader. */
+static bool
+may_use_session(const struct client_call *call)
+{
+    if (call->map->partitioned || client__is_local(call->client))
+        return false;
+    return call->id_client.size == 0 && call->node == NULL;
+}
+
 static ftk_status
 round_run(struct run *run, kiln_reply **reply_out)
 {
@@ -351,6 +361,10 @@ round_run(struct run *run, kiln_reply **reply_out)
     run->doubts_map = true; /* until a node has answered */
     if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count)
         return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
+    if (run->only_indexes && may_use_session(run->call)) {
+        run->effect = true; /* the session follows the leader itself */
+        return client_sql_index_run(run->call, run->words[0], reply_out);
+    }
     if (only != PARTITION_NONE)
         return run->mode == CLIENT_RUN_SQL ? sql_send(run, only, reply_out)
                                            : whole_send(run, CLIENT_TXN, only, reply_out);
@@ -441,6 +455,7 @@ client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
         ftk_buffer_u8(scratch, 0);
         FTK_TRY(ftk_buffer_status(scratch));
         run.writes = kiln_sql_text_writes((const char *)scratch->bytes);
+        run.only_indexes = count == 1 && client_sql_only_indexes((const char *)scratch->bytes);
         call->wants_snapshot &= !run.writes; /* it must read what it changes, not an older state */
     } else {
         FTK_TRY(operations_check(&run));

@@ -8,6 +8,8 @@
 /* May the first statement of the text add data?  Every writing one may, except for DELETE, DROP
  * and ALTER TABLE ... DROP. */
 bool sql_statement_adds(const char *text);
+/* Is it CREATE INDEX? */
+bool sql_statement_indexes(const char *text);
 /* Is each statement a CREATE or DROP with IF, which may need no writer? */
 bool sql_text_is_conditional(const char *text);
 

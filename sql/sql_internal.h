@@ -738,7 +738,6 @@ int sql_index_constraint(const struct sql_table *table, const kiln_index_info *i
 kiln_status sql_constraints_define(const struct sql_table *table);
 kiln_status sql_constraints_rename(const struct sql_table *table, const char *name);
 kiln_status sql_index_name_free(kiln_sql *sql, const char *name);
-kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text);
 kiln_status sql_index_drop(kiln_sql *sql, const kiln_index_info *index);
 /* The order in which an UPDATE visits the rows, as in SQLite: by record id, or by the PRIMARY KEY
  * of a table WITHOUT ROWID.  Returns the number of keys. */

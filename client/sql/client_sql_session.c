@@ -620,6 +620,7 @@ partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
     deadline_renew(session, session->wait_ms > client->timeout_ms && !session->is_script
                                 ? session->wait_ms
                                 : client->timeout_ms);
+    session->call.is_patient = due_ms_of(session) == UINT64_MAX;
     rc = client_sql_session_run(session->partitioned, &session->call, &request, reply_out);
     client__map_release(&session->call);
 out:

@@ -150,6 +150,10 @@ bool extension_step_is_closing(const struct extension_step *step);
 ftk_status extension_step_may_add(const struct extension_step *step);
 /* False if the database is read-only, or a replica that does not lead. */
 bool extension_tasks_run_here(kiln_db *db);
+/* True for the leader of a replicated database, if it has a thread for tasks. */
+bool extension_leads_replicas(const kiln_txn *txn);
+/* Have that thread look for work. */
+void extension_tasks_rescan(kiln_db *db);
 /* The job of the steps, for any holder of the writer's turn. */
 void **extension_job(kiln_txn *txn);
 

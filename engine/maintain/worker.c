@@ -189,6 +189,22 @@ extension_tasks_run_here(kiln_db *db)
     return !db->read_only && (db->sink == NULL || db->sink->ops->admit(db, NULL) == FTK_OK);
 }
 
+bool
+extension_leads_replicas(const kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+
+    if (db->sink == NULL || db->overlay)
+        return false;
+    return worker_has_thread(db) && extension_tasks_run_here(db);
+}
+
+void
+extension_tasks_rescan(kiln_db *db)
+{
+    worker_wake(db);
+}
+
 void **
 extension_job(kiln_txn *txn)
 {

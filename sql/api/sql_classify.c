@@ -76,6 +76,17 @@ sql_statement_adds(const char *text)
 }
 
 bool
+sql_statement_indexes(const char *text)
+{
+    const struct sql_token verb = sql_token_at(text);
+    struct sql_token kind = sql_token_after(verb);
+
+    if (sql_token_is(kind, "UNIQUE"))
+        kind = sql_token_after(kind);
+    return sql_token_is(verb, "CREATE") && sql_token_is(kind, "INDEX");
+}
+
+bool
 sql_text_is_conditional(const char *text)
 {
     for (size_t used; kiln_sql_classify(text, &used) != KILN_SQL_EMPTY; text += used) {

@@ -10,6 +10,7 @@
 #include "sql/api/sql_allowed.h"
 #include "sql/parse/sql_origin.h"
 #include "sql/read/sql_foreign.h"
+#include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_temp_objects.h"
 
@@ -35,6 +36,7 @@ struct ddl {
     bool foreign;                /* it names TEMP, or a schema other than main */
     struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
     const char *name_end;
+    struct sql_index_build *build; /* of CREATE INDEX */
     char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
 };
 
@@ -111,8 +113,9 @@ index_create(const struct ddl *ddl, struct sql_table *table)
     SQL_TRY(sql_index_name_free(sql, ddl->name));
     SQL_TRY(sql_index_find(sql, ddl->name, &other));
     if (other.index == 0) {
-        SQL_TRY(sql_index_create(table, ddl->name, ddl->text));
-        rc = sql_expiry_indexes_release(sql, container);
+        SQL_TRY(sql_index_create(table, ddl->name, ddl->text, ddl->build));
+        if (!ddl->build->begins)
+            rc = sql_expiry_indexes_release(sql, container);
     } else if (!ddl->conditional) {
         rc = sql_fail(sql, KILN_INVALID, "index %s already exists", ddl->name);
     }
@@ -694,5 +697,12 @@ sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t c
                         "kiln stores no virtual tables; create it in the schema temp, "
                         "where it lasts until the session ends");
     kiln_status rc = ddl.conditional ? done_check(&ddl, &is_done) : KILN_OK;
-    return rc != KILN_OK || is_done ? rc : sql_atomically(sql, ddl_run, &ddl);
+    if (rc != KILN_OK || is_done)
+        return rc;
+    if (ddl.action != CREATE_INDEX)
+        return sql_atomically(sql, ddl_run, &ddl);
+    struct sql_index_build build = {0};
+
+    ddl.build = &build;
+    return sql_index_build_run(sql, ddl.table, &build, ddl_run, &ddl);
 }

@@ -47,6 +47,8 @@ any_visit(void *context, const kiln_index_info *index)
 
     if (strncmp(index->name, SQL_EXPIRY_INDEX, strlen(SQL_EXPIRY_INDEX)) == 0)
         return 0;
+    if (kiln_index_is_provisional(index->name))
+        return 0;
     visiting->status = visiting->visit(visiting->context, index);
     return visiting->status != KILN_OK;
 }
@@ -245,21 +247,64 @@ part_of(const struct sql_column *column, bool descending)
                              .flags = descending ? KILN_DESCENDING : 0};
 }
 
+static bool
+has_parts(const kiln_index_info *info, const kiln_index_options *options)
+{
+    bool has = info->container == options->container && info->part_count == options->part_count;
+
+    for (uint32_t p = 0; has && p < info->part_count; p++)
+        has = info->parts[p].field == options->parts[p].field;
+    return has;
+}
+
+/* Give the provisional index its name, or report why its build has failed.  *index_out stays 0 if
+ * another change of the schema has made it useless. */
+static kiln_status
+provisional_adopt(kiln_sql *sql, const struct sql_index_build *build,
+                  const kiln_index_options *options, kiln_index *index_out)
+{
+    kiln_index_info info = {.size = sizeof(info)};
+    const char *name;
+
+    if (kiln_index_describe(sql->txn, build->index, &info) != KILN_OK ||
+        strcmp(info.name, build->provisional.name) != 0 || !has_parts(&info, options))
+        return KILN_OK;
+    if (info.state == KILN_INDEX_READY) {
+        *index_out = info.index;
+        return sql_kiln(sql, kiln_index_rename(sql->txn, info.index, options->name));
+    }
+    if (info.state != KILN_INDEX_FAILED)
+        return KILN_OK;
+    if ((name = strstr(info.reason, info.name)) == NULL)
+        return sql_fail(sql, info.failure, "%s", info.reason);
+    return sql_fail(sql, info.failure, "%.*s%s%s", (int)(name - info.reason), info.reason,
+                    options->name, name + strlen(info.name));
+}
+
 /* `text` is its CREATE INDEX statement, or NULL. */
 static kiln_status
-index_define(const struct sql_table *table, kiln_index_options *options, const char *text)
+index_define(const struct sql_table *table, kiln_index_options *options, const char *text,
+             struct sql_index_build *build)
 {
     kiln_sql *sql = table->sql;
     struct sql_partial partial;
-    kiln_index index;
+    kiln_index index = 0;
 
     options->size = sizeof(*options);
     options->container = table->container;
     kiln_status rc = sql_partial_read(table, text, options, &partial);
     options->flags |= partial.total ? KILN_INDEX_TOTAL : 0;
     options->flags |= partial.count > 0 ? KILN_BACKGROUND : 0; /* so that it is built only once */
-    if (rc == KILN_OK)
+    if (build->begins) {
+        options->name = build->provisional.name;
+        options->flags |= KILN_BACKGROUND;
+    } else if (rc == KILN_OK && build->index != 0) {
+        rc = provisional_adopt(sql, build, options, &index);
+    }
+    if (rc == KILN_OK && index == 0)
         rc = sql_kiln(sql, kiln_index_define(sql->txn, options, &index));
+    if (build->begins)
+        build->index = index;
     if (rc == KILN_OK && partial.count > 0)
         rc = sql_kiln(sql, kiln_index_restrict(sql->txn, index, partial.tests, partial.count));
     if (rc == KILN_EXISTS && (options->flags & KILN_UNIQUE) != 0) {
@@ -272,6 +317,7 @@ index_define(const struct sql_table *table, kiln_index_options *options, const c
 /* One of SQLite's indexes on its way to the dictionary. */
 struct mirror {
     const struct sql_table *table;
+    struct sql_index_build *build;
     kiln_index_part parts[KILN_INDEX_PARTS_MAX];
     uint32_t count;
     int first;        /* the column of its first key */
@@ -297,6 +343,10 @@ computed_define(struct mirror *mirror, const char *name, kiln_field *field_out)
                         "an index with an expression or a unique partial index needs a table from "
                         "CREATE TABLE, which %s is not",
                         table->name);
+    if (mirror->build->begins) {
+        mirror->build->is_declined = true;
+        return sql_fail(table->sql, KILN_UNSUPPORTED, "the index needs the writer lock");
+    }
     mirror->computes = true;
     mirror->expressions |= name == NULL;
     for (uint32_t number = 1; name == NULL; number++) {
@@ -386,7 +436,7 @@ index_mirror(struct mirror *mirror, const struct sql_key *key, const char *text)
         SQL_TRY(computed_define(mirror, NULL, &part->field));
     }
     options.part_count = mirror->count;
-    rc = index_define(table, &options, text);
+    rc = index_define(table, &options, text, mirror->build);
 out:
     return rc;
 }
@@ -398,14 +448,15 @@ sql_constraints_define(const struct sql_table *table)
     const struct sql_key *first = table->definition->keys;
     struct sql_key_part part = {.column = table->key_column, .collation = "BINARY"};
     const struct sql_key primary = {.origin = 'p', .unique = true, .parts = &part, .count = 1};
+    struct sql_index_build at_once = {0};
     kiln_status rc = KILN_OK;
 
     if (table->key_column >= 0)
-        SQL_TRY(index_mirror(&(struct mirror){.table = table}, &primary, NULL));
+        SQL_TRY(index_mirror(&(struct mirror){table, .build = &at_once}, &primary, NULL));
     for (const struct sql_key *done = NULL, *key; done != first; done = key) {
         for (key = first; key->next != done;)
             key = key->next;
-        SQL_TRY(index_mirror(&(struct mirror){.table = table}, key, NULL));
+        SQL_TRY(index_mirror(&(struct mirror){table, .build = &at_once}, key, NULL));
     }
 out:
     return rc;
@@ -489,11 +540,12 @@ out:
 }
 
 kiln_status
-sql_index_create(struct sql_table *table, const char *name, const char *text)
+sql_index_create(struct sql_table *table, const char *name, const char *text,
+                 struct sql_index_build *build)
 {
     kiln_sql *sql = table->sql;
     kiln_container container = table->container;
-    struct mirror mirror = {.table = table};
+    struct mirror mirror = {table, .build = build};
     struct sql_arena arena = {0};
     struct sql_key *key;
     kiln_status rc;
@@ -501,6 +553,8 @@ sql_index_create(struct sql_table *table, const char *name, const char *text)
     SQL_TRY(sql_table_load(table));
     SQL_TRY(key_read(table, name, text, &arena, &key, &text));
     SQL_TRY(index_mirror(&mirror, key, text));
+    if (build->begins)
+        goto out;
     mirror.foreign |= table->declaration == NULL || names_hidden_column(table, text);
     if (mirror.foreign && mirror.expressions)
         SQL_TRY(sql_fail(sql, KILN_INVALID,
@@ -516,6 +570,69 @@ sql_index_create(struct sql_table *table, const char *name, const char *text)
     }
 out:
     sql_arena_free(&arena);
+    return rc;
+}
+
+static int
+is_stopped(void *sql, uint64_t done, uint64_t total)
+{
+    return sql_poll(sql, done, total) != KILN_OK;
+}
+
+/* The second run reports a failed build, and builds an index that has been dropped meanwhile. */
+static kiln_status
+provisional_await(kiln_sql *sql, kiln_index index)
+{
+    const kiln_status rc = kiln_index_wait(sql->db, index, UINT32_MAX, is_stopped, sql);
+
+    switch (rc) {
+    case KILN_EXISTS:
+    case KILN_CONSTRAINT:
+    case KILN_TOOBIG:
+    case KILN_NOTFOUND: return KILN_OK;
+    default: return sql->status != KILN_OK ? sql->status : sql_kiln(sql, rc);
+    }
+}
+
+static bool
+may_build_apart(kiln_sql *sql, const char *name)
+{
+    if (!sqlite3_get_autocommit(sql->sqlite) || sql->external || sql->cursor_count > 0)
+        return false;
+    if (sql_refresh(sql) != KILN_OK) {
+        sql->status = KILN_OK; /* the statement meets it again */
+        return false;
+    }
+    const struct sql_table *table = sql_table_find(sql, name);
+
+    return table != NULL && kiln_index_wants_background(sql->txn, table->container);
+}
+
+kiln_status
+sql_index_build_run(kiln_sql *sql, const char *table, struct sql_index_build *build,
+                    kiln_status (*run)(void *context), void *context)
+{
+    kiln_status (*const commit)(void *context, kiln_txn *txn) = sql->commit;
+    const bool is_apart = may_build_apart(sql, table);
+    kiln_status rc;
+
+    sql_idle(sql);
+    if (!is_apart)
+        return sql_atomically(sql, run, context);
+    kiln_provisional_hold(&build->provisional);
+    build->begins = true;
+    sql->commit = NULL; /* a request id belongs to the second commit */
+    rc = sql_atomically(sql, run, context);
+    sql->commit = commit;
+    build->begins = false;
+    sql_idle(sql);
+    if (build->is_declined)
+        rc = sql->status = KILN_OK;
+    else if (rc == KILN_OK && build->index != 0)
+        rc = provisional_await(sql, build->index);
+    if (rc == KILN_OK)
+        rc = sql_atomically(sql, run, context);
+    kiln_provisional_release(sql->db, &build->provisional);
     return rc;
 }
 

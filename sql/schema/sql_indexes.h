@@ -1,13 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/schema/sql_indexes.h -- lists the indexes that apply to a table. */
+/* sql/schema/sql_indexes.h -- lists the indexes that apply to a table, and creates one. */
 #ifndef BINDINGS_SQL_INDEXES_H
 #define BINDINGS_SQL_INDEXES_H
 
+#include "internal/kiln_provisional.h"
 #include "sql/sql_internal.h"
 
 /* kiln_index_each for the indexes over the table and over all containers.  It stores no message. */
 kiln_status sql_indexes_each(const struct sql_table *table,
                              int (*each)(void *context, const kiln_index_info *index),
                              void *context);
+
+/*
+ * On a replicated database, a CREATE INDEX outside a transaction runs twice, so that no writer waits
+ * for its build.  The first run only defines a provisional index, which SQL does not show.  Once
+ * that is built, the second is an ordinary one, except that it renames that index.  So the
+ * statement still takes effect in one commit, or not at all.
+ */
+struct sql_index_build {
+    bool begins;      /* this is the first run */
+    bool is_declined; /* the index needs computed fields, so it is built in one transaction */
+    kiln_index index; /* the provisional one, or 0 */
+    kiln_provisional provisional;
+};
+
+/* Run the statement by calling sql_atomically with `run`, which passes `build` to sql_index_create.
+ * `build` starts as zero. */
+kiln_status sql_index_build_run(kiln_sql *sql, const char *table, struct sql_index_build *build,
+                                kiln_status (*run)(void *context), void *context);
+kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text,
+                             struct sql_index_build *build);
 
 #endif

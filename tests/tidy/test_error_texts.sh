@@ -7,6 +7,7 @@ faults=0
 
 # These only reword a message, except that SQLite reports its limits in no other way.
 rewords='/(client_stream|client_sql_statement|mirror_requests|sql_(names|errors|conflicts))\.c:'
+rewords+='|/sql_indexes\.c:.*info\.name' # a provisional index's name becomes the statement's
 # A node of 0.4.0 has no code for its lack of cursors, so two of its messages are reworded.
 rewords+='|/client_rows\.c:.*CURSOR|/client_sql_cursor\.c:.*"in pages"'
 if (cd "$KILN_SRC" && sh "$check" client batch replication protocol gigatest sql utils) |

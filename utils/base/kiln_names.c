@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "internal/kiln_provisional.h"
+
 /* ---- numbers --------------------------------------------------------------------------------- */
 
 static int
@@ -28,7 +30,7 @@ field_note(void *context, const kiln_field_info *info)
 static int
 index_note(void *context, const kiln_index_info *info)
 {
-    return note(context, info->index);
+    return kiln_index_is_provisional(info->name) ? 0 : note(context, info->index);
 }
 
 ftk_status

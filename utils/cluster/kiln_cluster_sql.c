@@ -8,6 +8,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/random.h"
 #include "protocol/partitions/partition_page.h"
+#include "sql/sql_classify.h"
 #include "sql/sql_switches.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
@@ -140,7 +141,7 @@ frame_send(struct utils_cluster_sql *sql, const char *text)
 
 /* The statement that opens the frame; NULL: the script needs none. */
 static const char *
-frame_opening(const struct utils_cluster_sql *sql)
+frame_opening(const struct utils_cluster_sql *sql, const char *text)
 {
     const bool is_partitioned = client_session_is_partitioned(sql->session);
 
@@ -150,6 +151,8 @@ frame_opening(const struct utils_cluster_sql *sql)
         return "SAVEPOINT " FRAME;
     if (is_partitioned)
         return sql->writes ? "BEGIN" : NULL;
+    if (sql->is_single && sql_statement_indexes(text)) /* it then builds in the background */
+        return NULL;
     return sql->writes ? "BEGIN IMMEDIATE" : "BEGIN";
 }
 
@@ -166,7 +169,7 @@ is_skipped(const struct utils_cluster_sql *sql, const char *text)
 ftk_status
 utils_cluster_sql_run(struct utils_cluster_sql *sql, struct client_statement *statement)
 {
-    const char *opening = frame_opening(sql);
+    const char *opening = frame_opening(sql, statement->text);
     ftk_status rc;
 
     if (is_skipped(sql, statement->text))

@@ -8,6 +8,7 @@
 #include "engine/records/schema/dict_sql.h"
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
+#include "internal/kiln_provisional.h"
 
 /* ---- define ---------------------------------------------------------------------------------- */
 
@@ -233,13 +234,16 @@ restriction_make(kiln_txn *txn, void *context)
 {
     const struct definition *wanted = context;
     struct records_txn *state = wanted->state;
+    const bool in_background = kiln_index_is_provisional(wanted->model->name);
     const struct dict_index *index;
     ftk_status rc;
 
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
-    FTK_TRY(index_entries_discard(state, wanted->model, false));
+    FTK_TRY(index_entries_discard(state, wanted->model, in_background));
     FTK_TRY(dict_index_replace(state, wanted->model));
+    if (in_background)
+        goto out;
     FTK_TRY(records_index(state, wanted->model->number, &index));
     rc = index_build(state, index);
 out:

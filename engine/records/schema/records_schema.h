@@ -72,4 +72,9 @@ ftk_status sweep_take(struct job *job, const struct dict *dict,
                       const struct dict_container *container, uint64_t id, bool *full_out);
 ftk_status sweep_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t count);
 
+/* ---- index_provisional.c ---- */
+
+/* Drop one provisional index whose name this process does not hold, if there is one. */
+ftk_status index_abandoned_drop(struct records_txn *state, bool *found_out);
+
 #endif

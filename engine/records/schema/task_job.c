@@ -199,6 +199,9 @@ choose(const struct stride *stride, bool *more_out)
     job->watched = 0;
     ftk_free(job->deleted);
     job->deleted = NULL;
+    FTK_TRY(index_abandoned_drop(stride->state, more_out));
+    if (*more_out)
+        goto out;
     FTK_TRY(job_turn(job, stride->state, more_out));
     if (!*more_out && records_columns_due(stride->state)) {
         *more_out = true; /* lists need space, so they must not hold up a task that frees it */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/records/store/task.h"
+#include "internal/kiln_provisional.h"
 
 ftk_status
 dict_index_replace(struct records_txn *state, const struct dict_index *model)
@@ -117,28 +118,34 @@ indexes_renew(struct records_txn *state)
     return rc;
 }
 
-/* The dictionary is loaded only if an index row has a transform. */
+/* An index may be outdated, or provisional.  The latter has no task once it is ready, and a backup
+ * may have it.  The dictionary is loaded only if an index row has a transform. */
 bool
-indexes_may_be_outdated(kiln_txn *read_txn)
+indexes_may_need_work(kiln_txn *read_txn)
 {
     static const uint8_t first[1] = {DICT_KIND_INDEX};
+    static const char prefix[] = KILN_PROVISIONAL_PREFIX;
     struct records_txn *state;
     kiln_cursor *cursor = NULL;
     kiln_slice key, row;
     kiln_coll coll;
-    bool found = false;
+    bool has_transform = false, has_provisional = false;
     ftk_status rc;
 
     FTK_TRY(coll_open_internal(read_txn, DICT_COLLECTION, DICT_COLLECTION_BYTES, 0, &coll));
     FTK_TRY(kiln_cursor_open(read_txn, coll, 0, &cursor));
     rc = kiln_cursor_seek(cursor, first, sizeof(first));
-    for (; rc == FTK_OK && !found; rc = kiln_cursor_next(cursor)) {
+    for (; rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &row));
         if (key.size == 0 || *(const uint8_t *)key.data != DICT_KIND_INDEX)
             break;
-        found = row.size > 0 && *(const uint8_t *)row.data == DICT_INDEX_FORM_TEXT;
+        has_transform |= row.size > 0 && *(const uint8_t *)row.data == DICT_INDEX_FORM_TEXT;
+        has_provisional |= memmem(row.data, row.size, prefix, strlen(prefix)) != NULL;
     }
 out:
     kiln_cursor_close(cursor);
-    return found && records_enter(read_txn, &state) == FTK_OK && state->dict->outdated_count > 0;
+    if (has_provisional)
+        return true;
+    return has_transform && records_enter(read_txn, &state) == FTK_OK &&
+           state->dict->outdated_count > 0;
 }

@@ -452,7 +452,7 @@ ftk_status index_entries_discard(struct records_txn *state, struct dict_index *m
 ftk_status index_restart(struct records_txn *state, const struct dict_index *index);
 /* Restart all outdated indexes. */
 ftk_status indexes_renew(struct records_txn *state);
-bool indexes_may_be_outdated(kiln_txn *read_txn);
+bool indexes_may_need_work(kiln_txn *read_txn);
 /* The error for an index whose keys are not current, or that is index_plan.refusing. */
 ftk_status index_stale_fail(const struct dict_index *index);
 

@@ -42,7 +42,7 @@ tasks_may_be_there(kiln_txn *read_txn)
 {
     kiln_coll coll;
 
-    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND || indexes_may_be_outdated(read_txn) ||
+    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND || indexes_may_need_work(read_txn) ||
            columns_may_be_due(read_txn);
 }
 

@@ -241,9 +241,22 @@ a_restored_partition_completes_an_unfinished_build(void)
     shop_close();
 }
 
+static void
+a_unique_build_refuses_only_the_parts_that_write_its_container(void)
+{
+    kiln_db *unused = build_open(false);
+
+    CHECK_OK(alter("CONTAINER b"));
+    CHECK(has(run(0, "DELETE a %u PREPARE 1", 100 * COUNT), "building a unique index"));
+    CHECK(has(run(0, "PUT b %u {} PREPARE 1", COUNT), "*2"));
+    REQUIRE_OK(kiln_close(unused));
+    shop_close();
+}
+
 TEST_MAIN("partition_fill", TEST(the_scan_overtakes_a_writer_that_appends_more_than_a_step),
           TEST(a_few_busy_records_never_keep_a_successor_from_pausing),
           TEST(changes_on_both_sides_of_the_scan_arrive), TEST(a_successor_inherits_a_failed_index),
           TEST(a_restored_partition_inherits_a_failed_index),
           TEST(a_restored_partition_meets_the_duplicates_of_an_unfinished_build),
-          TEST(a_restored_partition_completes_an_unfinished_build))
+          TEST(a_restored_partition_completes_an_unfinished_build),
+          TEST(a_unique_build_refuses_only_the_parts_that_write_its_container))
