@@ -43,7 +43,7 @@ heritage_read(const struct node *node, struct heritage *heritage)
 {
     const struct node_databases *databases = &node->options.databases;
     struct layout *layout = &heritage->layout;
-    ftk_status rc = FTK_NOTFOUND;
+    ftk_status rc = FTK_ANSWER(FTK_NOTFOUND, "the node has no recovered partitions");
 
     *heritage = (struct heritage){0};
     if (databases->seeds != NULL)
