@@ -53,6 +53,7 @@
     X(kiln_sql_column_name) X(kiln_sql_column_type) X(kiln_sql_start) X(kiln_sql_next) \
     X(kiln_sql_reset) X(kiln_sql_changes) X(kiln_sql_step) X(kiln_sql_keep_instants) \
     X(kiln_sql_state_join) X(kiln_sql_verb_of) X(kiln_sql_shapes) \
+    X(kiln_sql_total_changes) X(kiln_sql_config) \
     X(sqlite3_limit) X(sqlite3_errmsg) X(sqlite3_user_data) \
     X(sqlite3_aggregate_context) X(sqlite3_create_function) X(sqlite3_create_window_function) \
     X(sqlite3_create_collation) X(sqlite3_value_type) X(sqlite3_value_int64) \

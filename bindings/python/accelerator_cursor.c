@@ -147,7 +147,10 @@ sets_run(const struct result *result, const struct parameters *parameters, size_
         return false;
     if (run_prepare(&call, result->statement, true)) {
         call.is_fragile = result->session->in_transaction;
-        (void)statement_run_many(&call, result->statement, parameters, set_count, changes_inout);
+        assert(parameters->count ==
+               set_count * (size_t)Py_SIZE(result->statement->parameter_names));
+        (void)statement_run_many(&call, result->statement, parameters->values, set_count,
+                                 changes_inout);
     }
     return call_leave(&call) && session_signals_check(result->session);
 }

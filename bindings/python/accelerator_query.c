@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Query: one run of a statement for Database.sql() and Transaction.sql(). */
+/* Query: one run of a statement for Database.sql() and Transaction.sql(); loads and copies. */
 #include "accelerator_sql.h"
 
 enum { QUERY_BATCH_ROWS = 1024 };
@@ -99,6 +99,61 @@ session_query(PyObject *self, PyObject *const *args, Py_ssize_t count)
         reference_set(&object, NULL);
     result_free(&result);
     return object;
+}
+
+/* The rows pass from one session to the other without becoming objects. */
+static void
+rows_copy(struct call *reading, struct statement *select, struct call *writing,
+          struct statement *insert)
+{
+    kiln_status status = lib.kiln_sql_start(select->compiled, NULL, 0);
+    uint64_t changes = 0;
+    kiln_rows batch;
+
+    assert(lib.kiln_sql_column_count(select->compiled) == Py_SIZE(insert->parameter_names));
+    reading->skips_progress = writing->skips_progress = true;
+    while (status == KILN_OK) {
+        call_detach(reading);
+        status = lib.kiln_sql_next(select->compiled, 0, &batch);
+        call_attach(reading);
+        if (status != KILN_OK || reading->cause != NULL)
+            break;
+        if (!statement_run_many(writing, insert, batch.values, batch.count, &changes))
+            break;
+    }
+    (void)call_check(reading, status);
+    call_detach(reading);
+    (void)lib.kiln_sql_reset(select->compiled);
+    call_attach(reading);
+}
+
+/* `args` is (query, target, insert). */
+PyObject *
+session_copy_rows(PyObject *self, PyObject *args)
+{
+    struct statement *select = NULL, *insert = NULL;
+    PyObject *query_text, *target, *insert_text;
+    struct call calls[2];
+
+    if (!PyArg_ParseTuple(args, "UOU", &query_text, &target, &insert_text))
+        return NULL;
+    if (!session_is_instance(target) || target == self)
+        return PyErr_Format(PyExc_TypeError, "the target must be another session");
+    /* They are entered in the order of their addresses, so that two copies cannot deadlock. */
+    const bool is_first = (uintptr_t)self < (uintptr_t)target;
+    struct call *reading = &calls[!is_first], *writing = &calls[is_first];
+
+    if (!call_enter(&calls[0], (struct session *)(is_first ? self : target)))
+        return NULL;
+    if (call_enter(&calls[1], (struct session *)(is_first ? target : self))) {
+        if (statement_acquire(reading->session, reading, query_text, &select) && select != NULL &&
+            statement_acquire(writing->session, writing, insert_text, &insert) && insert != NULL)
+            rows_copy(reading, select, writing, insert);
+        statement_release(reading->session, select);
+        statement_release(writing->session, insert);
+        (void)call_leave(&calls[1]);
+    }
+    return call_leave(&calls[0]) ? NONE : NULL;
 }
 
 /* The arguments are the addresses of kiln_client_load and of its kiln_client_loading. */

@@ -256,6 +256,8 @@ call_leave(struct call *call)
     if (session->dropped != NULL || session->cached_count > session->cache_max)
         statements_collect(call);
     session->in_transaction = session->sql != NULL && lib.kiln_sql_in_transaction(session->sql);
+    if (session->sql != NULL)
+        session->total_changes = lib.kiln_sql_total_changes(session->sql);
     writer_note(session, call->has_written);
     session_unlock(session);
     if (call->status == KILN_OK && call->cause == NULL)
@@ -536,6 +538,23 @@ session_limit(PyObject *self, PyObject *args)
 }
 
 static PyObject *
+session_config(PyObject *self, PyObject *args)
+{
+    struct call call;
+    int option, value;
+
+    if (!PyArg_ParseTuple(args, "ii", &option, &value) ||
+        !call_enter(&call, (struct session *)self))
+        return NULL;
+    call.is_fragile = true;
+    call_detach(&call);
+    const kiln_status status = lib.kiln_sql_config(call.session->sql, option, value, &value);
+    call_attach(&call);
+    (void)call_check(&call, status);
+    return call_leave(&call) ? PyBool_FromLong(value) : NULL;
+}
+
+static PyObject *
 session_set_progress(PyObject *self, PyObject *args)
 {
     struct session *session = (struct session *)self;
@@ -653,6 +672,8 @@ static PyMethodDef session_methods[] = {
     {"query", METHOD(session_query), METH_FASTCALL, NULL},
     {"interrupt", session_interrupt, METH_NOARGS, NULL},
     {"limit", session_limit, METH_VARARGS, NULL},
+    {"config", session_config, METH_VARARGS, NULL},
+    {"copy_rows", session_copy_rows, METH_VARARGS, NULL},
     {"set_progress", session_set_progress, METH_VARARGS, NULL},
     {"serve_dbapi", session_serve_dbapi, METH_VARARGS, NULL},
     {"create_function", session_create_function, METH_VARARGS, NULL},
@@ -662,6 +683,7 @@ static PyMethodDef session_methods[] = {
 
 static PyMemberDef session_members[] = {
     {"in_transaction", T_BOOL, offsetof(struct session, in_transaction), READONLY, NULL},
+    {"total_changes", T_LONGLONG, offsetof(struct session, total_changes), READONLY, NULL},
     {"is_taken", T_BOOL, offsetof(struct session, is_taken), 0, NULL},
     {"traces", T_BOOL, offsetof(struct session, traces), 0, NULL},
     {"begins", T_OBJECT, offsetof(struct session, begins), 0, NULL},

@@ -53,8 +53,11 @@ struct session {
     uint32_t reader_count; /* statements that are between two batches of rows */
     uint64_t seen_txn_id;  /* the newest commit, at some time before those began */
 
-    bool in_transaction; /* at the end of the last call */
-    bool is_taken;       /* the database is being closed */
+    /* At the end of the last call, so that any thread can read them without a wait. */
+    long long total_changes;
+    bool in_transaction;
+
+    bool is_taken; /* the database is being closed */
     bool is_dbapi;
 
     /* Only for kiln.dbapi. */
@@ -216,9 +219,8 @@ bool statement_run(struct call *call, struct statement *statement,
 bool statement_columns_update(struct statement *statement, bool with_types);
 
 /* Run a statement with each of `set_count` sets of values, and discard its rows. */
-bool statement_run_many(struct call *call, struct statement *statement,
-                        const struct parameters *parameters, size_t set_count,
-                        uint64_t *changes_inout);
+bool statement_run_many(struct call *call, struct statement *statement, const kiln_datum *values,
+                        size_t set_count, uint64_t *changes_inout);
 
 /* These bind NULL to any parameters, and discard the rows. */
 bool statement_run_unbound(struct call *call, struct statement *statement);
@@ -260,6 +262,7 @@ PyObject *export_add_tuples(PyObject *self, PyObject *rows);
 
 PyObject *session_create_function(PyObject *self, PyObject *args);
 PyObject *session_create_collation(PyObject *self, PyObject *args);
+PyObject *session_copy_rows(PyObject *self, PyObject *args);
 PyObject *session_load(PyObject *self, PyObject *args);
 PyObject *session_query(PyObject *self, PyObject *const *args, Py_ssize_t count);
 

@@ -454,16 +454,15 @@ statement_run(struct call *call, struct statement *statement, const struct param
 }
 
 bool
-statement_run_many(struct call *call, struct statement *statement,
-                   const struct parameters *parameters, size_t set_count, uint64_t *changes_inout)
+statement_run_many(struct call *call, struct statement *statement, const kiln_datum *values,
+                   size_t set_count, uint64_t *changes_inout)
 {
     size_t width = (size_t)Py_SIZE(statement->parameter_names);
     kiln_status status = KILN_NOTFOUND;
 
-    assert(parameters->count == set_count * width);
     call_detach(call);
     for (size_t i = 0; i < set_count && status == KILN_NOTFOUND && call->cause == NULL; i++) {
-        status = run_start(call, statement, parameters->values + i * width, width);
+        status = run_start(call, statement, values + i * width, width);
         while (status == KILN_OK)
             status = lib.kiln_sql_step(statement->compiled, NULL);
         if (status == KILN_NOTFOUND)
@@ -477,13 +476,13 @@ statement_run_many(struct call *call, struct statement *statement,
 bool
 statement_run_unbound(struct call *call, struct statement *statement)
 {
-    struct parameters nulls = {.count = (size_t)Py_SIZE(statement->parameter_names)};
+    const size_t count = (size_t)Py_SIZE(statement->parameter_names);
+    kiln_datum *nulls = PyMem_Calloc(count + 1, sizeof(kiln_datum));
     uint64_t changes = 0;
+    bool ok = nulls != NULL ? statement_run_many(call, statement, nulls, 1, &changes)
+                            : succeeded(PyErr_NoMemory());
 
-    nulls.values = PyMem_Calloc(nulls.count + 1, sizeof(kiln_datum));
-    bool ok = nulls.values != NULL ? statement_run_many(call, statement, &nulls, 1, &changes)
-                                   : succeeded(PyErr_NoMemory());
-    PyMem_Free(nulls.values);
+    PyMem_Free(nulls);
     return ok;
 }
 

@@ -15,6 +15,13 @@ extern "C" {
 /* The address of a struct sql_load_calls (sql/sql_load.h) of this library. */
 KILN_API const void *kiln_sql_load_calls(void);
 
+/* The result of total_changes(). */
+KILN_API int64_t kiln_sql_total_changes(const kiln_sql *sql);
+
+/* As sqlite3_db_config, for an option that is on or off; a `value` of -1 only asks.  It can switch
+ * foreign keys inside BEGIN, and returns KILN_CONSTRAINT if a deferred one is violated there. */
+KILN_API kiln_status kiln_sql_config(kiln_sql *sql, int option, int value, int *value_out);
+
 /* For results in Arrow.  While `keeps` is set, a column of type INSTANT or DATETIME TEXT
  * may have a KILN_DATETIME instead of its text.  One that passes through SQLite is a text. */
 KILN_API void kiln_sql_keep_instants(kiln_sql_statement *statement, bool keeps);

@@ -137,6 +137,28 @@ kiln_sql_last_id(const kiln_sql *sql)
     return sqlite3_last_insert_rowid(sql->sqlite);
 }
 
+int64_t
+kiln_sql_total_changes(const kiln_sql *sql)
+{
+    return sql->total_changes;
+}
+
+kiln_status
+kiln_sql_config(kiln_sql *sql, int option, int value, int *value_out)
+{
+    kiln_status rc;
+
+    *value_out = 0;
+    if (option == SQLITE_DBCONFIG_ENABLE_FKEY && value >= 0) {
+        if (kiln_sql_in_transaction(sql) && value == 0)
+            SQL_TRY(sql_deferred_check(sql));
+        sql_references_choose(sql, value ? SQL_REFERENCES_ON : SQL_REFERENCES_OFF);
+    }
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_db_config(sql->sqlite, option, value, value_out));
+out:
+    return rc;
+}
+
 void
 kiln_sql_interrupt(kiln_sql *sql)
 {

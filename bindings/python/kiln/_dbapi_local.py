@@ -10,6 +10,7 @@ import functools
 import operator
 import os
 import sqlite3
+import stat
 import sys
 import threading
 import weakref
@@ -62,6 +63,19 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     return database
 
 
+def _replace_empty_file(path: str) -> bool:
+    """Programs create such a file to reserve the name.  A private one gives a private directory."""
+    try:
+        status = os.stat(path)
+        if not stat.S_ISREG(status.st_mode) or status.st_size > 0 or not os.access(path, os.W_OK):
+            return False
+        os.unlink(path := os.path.realpath(path))
+        os.mkdir(path, 0o777 if status.st_mode & stat.S_IROTH else 0o700)
+    except OSError:  # the open reports it, unless another process has replaced the file
+        return False
+    return True
+
+
 def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
                    cache_bytes: int) -> Database:
     """The secret must be the current one, even if another connection has the database open."""
@@ -73,7 +87,8 @@ def open_directory(path: str, mode: str, timeout: float, secret: Secret | None,
 
     def opener() -> Database:
         nonlocal opened
-        opened = _database.open(path, shared=True, create=mode == "rwc", readonly=mode == "ro",
+        creates = (mode != "ro" and _replace_empty_file(path)) or mode == "rwc"
+        opened = _database.open(path, shared=True, create=creates, readonly=mode == "ro",
                                 wait=timeout, secret=secret, cache_bytes=cache_bytes)
         return opened
 
@@ -153,6 +168,7 @@ class LocalSession:
         self.handle = handle = _SessionHandle(database._handle, timeout)
         self.database: Database | None = database
         self._callbacks: dict[object, object] = {}
+        self.idle_options: dict[int, bool] = {}  # see _sqlite3_config.py
         flags = c.KILN_SQL_READONLY if readonly else 0
 
         def open_session(db: ct.c_void_p) -> None:

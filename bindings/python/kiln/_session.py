@@ -57,6 +57,7 @@ class Session:
         _trace(text, values) before each run of a statement, while `traces` is set.
     """
     in_transaction: bool
+    total_changes: int
     is_open: bool
     is_taken: bool                            # set it to refuse further calls
     traces: bool
@@ -90,6 +91,12 @@ class Session:
 
     def limit(self, category: int, limit: int, /) -> int:
         """As sqlite3_limit."""
+
+    def config(self, option: int, value: int, /) -> bool:
+        """As kiln_sql_config."""
+
+    def copy_rows(self, query: str, target: "Session", insert: str, /) -> None:
+        """Run `insert` in the target for each row of the query.  It has a parameter per column."""
 
     def set_progress(self, kept: dict[object, object], handler: Callable[[], object] | None,
                      steps: int, /) -> None:

@@ -11,6 +11,7 @@ from sqlite3 import NotSupportedError, OperationalError
 from typing import Any
 
 from ._dbapi_local import LocalSession
+from ._sqlite3_config import Option
 
 _DECLARATIONS = "kiln.sql"  # SQL_DECLARATIONS: the statement of each table, by its name
 _FLEXIBLE_MARK = b"\n;VALUES('flexible types')"  # SQL_FLEXIBLE_MARK
@@ -18,18 +19,17 @@ _SCHEMA = "kiln.schema"  # SQL_OBJECTS: a row for each view and trigger, among o
 _STRICT_MARK = b" strict"  # SQL_STRICT_MARK, which ends the first text of such a row
 _OBJECTS = ("SELECT type, name, sql FROM main.sqlite_master "
             "WHERE sql IS NOT NULL AND name NOT IN ('sqlite_sequence', 'sqlite_stat1')")
+# An INTEGER PRIMARY KEY is the rowid, and is the only primary key without an index.
+_HAS_HIDDEN_ROWID = """SELECT 1 FROM pragma_table_list(?1) WHERE schema = 'main' AND NOT wr AND (
+    NOT EXISTS (SELECT 1 FROM pragma_table_info(?1, 'main') WHERE pk)
+    OR EXISTS (SELECT 1 FROM pragma_index_list(?1, 'main') WHERE origin = 'pk'))"""
 _SWITCHES = {"foreign_keys": 0, "ignore_check_constraints": 1, "sqlite_defaults": 1}
 
 
-def _rows(session: LocalSession, text: str, *values: object) -> Iterator[tuple[Any, ...]]:
+def _run(session: LocalSession, text: str, *values: object) -> list[tuple[Any, ...]]:
     """No adapter, converter or factory of the program applies."""
     with contextlib.closing(session.handle.query(text, values)) as query:
-        while batch := query.fetch():
-            yield from batch
-
-
-def _run(session: LocalSession, text: str, *values: object) -> list[tuple[Any, ...]]:
-    return list(_rows(session, text, *values))
+        return [row for batch in iter(query.fetch, []) for row in batch]
 
 
 def _quoted(name: str) -> str:
@@ -101,13 +101,12 @@ def _copy_rows(source: LocalSession, target: LocalSession, table: str, is_flexib
         if not is_flexible and {"DOCUMENT", "ARRAY", "INSTANT"} & set(kind.split()):
             raise _refusal(f"{table}.{name} has the type {kind}")
     names = [_quoted(name) for name, _, hidden in columns if not hidden]
-    if _run(source, "SELECT wr FROM pragma_table_list(?) WHERE schema = 'main'", table) == [(0,)]:
+    if _run(source, _HAS_HIDDEN_ROWID, table):
         taken = {name.lower() for name, _, _ in columns}
         names += [alias for alias in ("rowid", "_rowid_", "oid") if alias not in taken][:1]
     place, listed = f"main.{_quoted(table)}", ", ".join(names)
     insert = f"INSERT INTO {place}({listed}) VALUES ({', '.join('?' * len(names))})"
-    for row in _rows(source, f"SELECT {listed} FROM {place}"):
-        target.handle.query(insert, row)
+    source.handle.copy_rows(f"SELECT {listed} FROM {place}", target.handle, insert)
 
 
 def _replace(source: LocalSession, target: LocalSession) -> None:
@@ -150,6 +149,9 @@ def backup(source: LocalSession, target: LocalSession) -> None:
     with contextlib.ExitStack() as stack:
         for session in source, target:
             stack.enter_context(session.untraced())
+        # Setting the dialect also sets this option.
+        stack.callback(target.handle.config, Option.DQS_DML,
+                       target.handle.config(Option.DQS_DML, -1))
         for pragma, value in _SWITCHES.items():
             [(before,)] = _run(target, f"PRAGMA {pragma}")
             stack.callback(_run, target, f"PRAGMA {pragma} = {before}")

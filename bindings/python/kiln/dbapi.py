@@ -208,12 +208,13 @@ class Connection(sqlite3.Connection):
             raise translated(error) from None
         self._forks, self._thread = _forks, accelerator.thread_serial()
 
-    def _current(self) -> LocalSession | RemoteSession:
+    def _current(self, *, in_any_thread: bool = False) -> LocalSession | RemoteSession:
         if self._session is None:
             raise ProgrammingError("Cannot operate on a closed database.")
         if self._forks != _forks:
             self._reopen()
-        self._check_thread()
+        if not in_any_thread:
+            self._check_thread()
         return self._session
 
     def _check_thread(self) -> None:
@@ -259,7 +260,7 @@ class Connection(sqlite3.Connection):
 
     @property
     def in_transaction(self) -> bool:
-        return self._current().in_transaction
+        return self._current(in_any_thread=True).in_transaction
 
     @staticmethod
     def _checked_level(level: str | None) -> str | None:
@@ -396,8 +397,8 @@ class Connection(sqlite3.Connection):
 
     # What needs SQLite in this process
 
-    def _local(self, what: str) -> LocalSession:
-        session = self._current()
+    def _local(self, what: str, *, in_any_thread: bool = False) -> LocalSession:
+        session = self._current(in_any_thread=in_any_thread)
         if not isinstance(session, LocalSession):
             raise NotSupportedError(f"{what} is not available on a kiln:// address, because the "
                                     "statements run on a node")
@@ -431,7 +432,7 @@ class Connection(sqlite3.Connection):
 
     @property
     def total_changes(self) -> int:
-        return self._local("total_changes").number("SELECT total_changes()")
+        return self._local("total_changes", in_any_thread=True).handle.total_changes
 
     def getlimit(self, category: int, /) -> int:
         if isinstance(self._current(), RemoteSession) and category in LIMITS:

@@ -12,11 +12,13 @@ import sys
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from . import _sqlite3_backup, dbapi
+from . import _sqlite3_backup, _sqlite3_config, dbapi
 from .dbapi import *  # noqa: F401, F403
 
 __all__ = [*dbapi.__all__, "enable_callback_tracebacks"]
 globals().update({name: value for name, value in vars(dbapi).items() if name.startswith("SQLITE_")})
+globals().update({f"SQLITE_DBCONFIG_{option.name}": option.value
+                  for option in _sqlite3_config.Option})
 dbapi2 = sys.modules[__name__]
 if sys.version_info < (3, 14):  # the same constants in every Python that has them
     version, version_info = "2.6.0", (2, 6, 0)
@@ -49,6 +51,15 @@ class Connection(dbapi.Connection):  # type: ignore[no-redef]
         self._local("a trace callback").set_tracer(trace_callback)
         self._settings["trace"] = lambda self: self._local("a trace callback").set_tracer(
             trace_callback)
+
+    def getconfig(self, op: int, /) -> bool:
+        return _sqlite3_config.get(self._local("getconfig()"), op)
+
+    def setconfig(self, op: int, enable: bool = True, /) -> None:
+        """docs/reference/orms.md lists the options that have no effect, or are refused."""
+        _sqlite3_config.put(self._local("setconfig()"), op, bool(enable))
+        self._settings["config", op] = lambda self: _sqlite3_config.put(
+            self._local("setconfig()"), op, bool(enable))
 
     def enable_load_extension(self, enable: bool, /) -> None:
         """It has no effect, because load_extension() always refuses."""

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """kiln.sqlite3 beside Python's sqlite3.  KILN_TEST_SCALE multiplies the generated statements."""
+import concurrent.futures
 import contextlib
 import os
 import random
@@ -330,6 +331,68 @@ class Tracing(unittest.TestCase):
                                connection.load_extension, "spatialite")
 
 
+class OrdinaryCalls(unittest.TestCase):
+    def test_another_thread_reads_the_state_while_a_statement_runs(self):
+        thread = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        for connection in pair(self):
+            def state():
+                return connection.total_changes, connection.in_transaction
+            connection.create_function("state", 0, lambda: str(thread.submit(state).result()))
+            connection.executescript("BEGIN; CREATE TABLE t(a); INSERT INTO t VALUES (1), (2)")
+            self.assertEqual(connection.execute("SELECT state()").fetchone(), ("(2, True)",))
+            connection.close()
+            self.assertRaises(sqlite3.ProgrammingError, state)
+
+    def test_an_option_switches_foreign_keys_inside_a_transaction(self):
+        connection, option = pair(self)[1], kiln.sqlite3.SQLITE_DBCONFIG_ENABLE_FKEY
+        connection.executescript("""
+            CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p);
+            CREATE TABLE d(p REFERENCES p DEFERRABLE INITIALLY DEFERRED)""")
+        connection.execute("BEGIN")
+        orphan = "INSERT INTO c VALUES (?)", [1]
+        connection.execute(*orphan)
+        connection.setconfig(option)
+        self.assertTrue(connection.getconfig(option))
+        self.assertRaises(sqlite3.IntegrityError, connection.execute, *orphan)
+        connection.execute("INSERT INTO d VALUES (2)")
+        self.assertRaises(sqlite3.IntegrityError, connection.setconfig, option, False)
+        connection.execute("DELETE FROM d")
+        connection.setconfig(option, False)
+        connection.execute(*orphan)
+        connection.commit()
+        self.assertEqual(connection.execute("SELECT * FROM c").fetchall(), [(1,), (1,)])
+
+    def test_an_option_takes_effect_or_is_remembered_or_is_refused(self):
+        module, connection = kiln.sqlite3, pair(self)[1]
+        connection.execute('SELECT "word"').fetchall()
+        connection.setconfig(module.SQLITE_DBCONFIG_DQS_DML, False)
+        pair(self)[1].backup(connection)
+        self.assertRaises(sqlite3.OperationalError, connection.execute, 'SELECT "word"')
+        connection.setconfig(module.SQLITE_DBCONFIG_LEGACY_ALTER_TABLE)
+        self.assertEqual(connection.execute("PRAGMA legacy_alter_table").fetchall(), [(1,)])
+        for value in True, False:
+            connection.setconfig(module.SQLITE_DBCONFIG_DEFENSIVE, value)
+            self.assertIs(connection.getconfig(module.SQLITE_DBCONFIG_DEFENSIVE), value)
+        self.assertRaises(sqlite3.NotSupportedError, connection.setconfig,
+                          module.SQLITE_DBCONFIG_ENABLE_TRIGGER, False)
+        self.assertRaises(ValueError, connection.getconfig, 1001)
+
+    def test_only_an_empty_file_is_replaced_and_stays_private(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for form in "{}", "file:{}?mode=rw":
+            descriptor, path = tempfile.mkstemp(dir=folder)
+            self.addCleanup(os.close, descriptor)
+            self.assertRaises(sqlite3.OperationalError, kiln.sqlite3.connect,
+                              f"file:{path}?mode=ro", uri=True)
+            with contextlib.closing(kiln.sqlite3.connect(form.format(path), uri=True)) as db:
+                db.execute("CREATE TABLE t(a)")
+            self.assertEqual(oct(os.stat(path).st_mode), "0o40700")
+        with open(path := folder + "/filled", "w") as file:
+            file.write("x")
+        self.assertRaises(sqlite3.OperationalError, kiln.sqlite3.connect, path)
+        self.assertEqual(os.path.getsize(path), 1)
+
+
 class Backup(unittest.TestCase):
     SOURCE = """
         CREATE TABLE child(parent REFERENCES "the ""parent", n INTEGER, twice AS (2 * n), rowid);
@@ -340,10 +403,11 @@ class Backup(unittest.TestCase):
         INSERT INTO child(_rowid_, parent, n, rowid) VALUES (70, 5, 'seven', 1), (3, -4, 0.5, 2);
         INSERT INTO keyed VALUES ('k', x'00ff'); DELETE FROM "the ""parent" WHERE id = 9;
         CREATE TRIGGER empties AFTER INSERT ON keyed BEGIN DELETE FROM child; END;
+        CREATE TABLE numbered(n INT PRIMARY KEY); INSERT INTO numbered(rowid, n) VALUES (8, 2);
         PRAGMA user_version = 7"""
     QUERIES = ("SELECT type, name, sql FROM sqlite_master", "SELECT _rowid_, * FROM child",
                "SELECT * FROM names", "SELECT * FROM keyed", "SELECT * FROM sqlite_sequence",
-               "PRAGMA user_version", "PRAGMA foreign_keys")
+               "SELECT rowid, n FROM numbered", "PRAGMA user_version", "PRAGMA foreign_keys")
 
     def test_the_copy_is_that_of_sqlite(self):
         copies = []
@@ -355,6 +419,17 @@ class Backup(unittest.TestCase):
             source.backup(target)
             copies.append([sorted(target.execute(text), key=repr) for text in self.QUERIES])
         self.assertEqual(*copies)
+
+    def test_many_rows_are_copied_and_a_failed_insert_leaves_both_usable(self):
+        source, target = pair(self)[1], pair(self)[1]
+        source.executescript("""CREATE TABLE t AS WITH n(x) AS (SELECT 1 UNION ALL SELECT x + 1
+            FROM n WHERE x < 3000) SELECT x, x / 4.0, 'a' || x, zeroblob(x), NULL FROM n""")
+        limit = target.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 2000)
+        self.assertRaises(sqlite3.DataError, source.backup, target)
+        self.assertEqual(target.execute("SELECT * FROM sqlite_master").fetchall(), [])
+        target.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, limit)
+        source.backup(target)
+        self.assertEqual(*(side.execute("SELECT * FROM t").fetchall() for side in (source, target)))
 
     def test_a_strict_table_stays_strict(self):
         source, target = pair(self)[1], pair(self)[1]
