@@ -223,8 +223,7 @@ part_read(struct input_rejects *rejects)
     rejects->is_csv = is_header(rejects);
     rejects->has_header = rejects->is_csv && entry.text.size > 0;
     rejects->part_line = rejects->is_csv ? rejects->line : line;
-    const bool is_script = rejects->is_csv && strstr(entry.text.bytes, " FROM stdin;") != NULL;
-
+    rejects->is_script = rejects->is_csv && strstr(entry.text.bytes, " FROM stdin;") != NULL;
     if (!rejects->is_csv || rejects->has_header)
         line_add(part, entry.text);
     for (;;) {
@@ -245,7 +244,7 @@ part_read(struct input_rejects *rejects)
         }
         line_add(part, entry.text);
     }
-    if (is_script) /* of pg_dump, which needs its end marker */
+    if (rejects->is_script) /* of pg_dump, which needs its end marker */
         line_add(part, (struct ftk_text){"\\.", 2});
     rejects->part_count++;
     rc = ftk_buffer_status(part);
@@ -289,8 +288,11 @@ input_rejects_options(const struct input_rejects *rejects, struct load_input_opt
     options->member = NULL;
     options->orient = rejects->is_csv ? LOAD_INPUT_ORIENT_DETECT : LOAD_INPUT_ORIENT_RECORDS;
     options->skip = 0;
-    options->skip_given = !rejects->has_header;
-    options->no_header |= rejects->is_csv && !rejects->has_header && options->fields == NULL;
+    if (!rejects->has_header)
+        options->skip_given = true;
+    else /* the reader itself recognizes a header that repeats --fields, and pg_dump's statement */
+        options->skip_given = options->fields == NULL && !rejects->is_script;
+    options->no_header = rejects->is_csv && !rejects->has_header && options->fields == NULL;
     if (ftk_utf8_prefix((const char *)part->bytes, part->size) == part->size)
         options->encoding = NULL;
 }

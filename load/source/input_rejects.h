@@ -38,7 +38,7 @@ struct input_rejects {
     uint64_t part_count; /* before `at` */
     struct ftk_buffer part, part_file;
     int part_fd; /* it is open if has_part_fd */
-    bool has_part_fd, is_csv, has_header;
+    bool has_part_fd, is_csv, has_header, is_script;
     uint64_t part_line; /* of its first row */
 };
 

@@ -9,9 +9,8 @@
 
 #include "load/source/input_members.h"
 
-/* The first that recognizes a file reads it. */
-static const struct input_source_ops *const sources[] = {&input_packed_source, &input_arrow_source,
-                                                         &input_text_source};
+/* The first that recognizes a file reads it.  Any other file is text. */
+static const struct input_source_ops *const sources[] = {&input_packed_source, &input_arrow_source};
 
 /* Copy the first bytes of a pipe, and leave them in it.  It waits for the first write. */
 static ssize_t

@@ -32,7 +32,7 @@ enum { INPUT_MAGIC_BYTES = 512 }; /* tar is known by the checksum of its first b
 /* The functions return the errors of kiln_input.h.  An optional one may be NULL. */
 struct input_source_ops {
     /* Whether a file is of this source.  `head` is its first INPUT_MAGIC_BYTES, or fewer if it is
-     * shorter or a pipe.  `name` may be NULL. */
+     * shorter or a pipe.  `name` may be NULL.  The source of text has no such call. */
     bool (*recognizes)(const char *name, struct ftk_span head);
 
     /*

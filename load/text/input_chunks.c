@@ -141,11 +141,20 @@ input__pending(const struct load_input *input)
 }
 
 ftk_status
+input__pad(struct ftk_buffer *buffer)
+{
+    uint8_t *padding = ftk_buffer_reserve(buffer, INPUT_PADDING);
+
+    if (padding != NULL)
+        memset(padding, 0, INPUT_PADDING);
+    return ftk_buffer_status(buffer);
+}
+
+ftk_status
 input__fill(struct load_input *input, size_t size, bool once)
 {
     struct ftk_buffer *pending = &input->pending;
     ftk_status rc = FTK_OK;
-    uint8_t *padding;
 
     if (!input->keeps && pending->size - input->taken < size && !input__ended(input)) {
         ftk_buffer_consume(pending, input->taken);
@@ -162,10 +171,8 @@ input__fill(struct load_input *input, size_t size, bool once)
         if (once)
             break;
     }
-    padding = ftk_buffer_reserve(pending, INPUT_PADDING);
-    if (padding == NULL || rc == FTK_NOMEM)
+    if (input__pad(pending) != FTK_OK || rc == FTK_NOMEM)
         return input__too_long(input, FTK_NOMEM);
-    memset(padding, 0, INPUT_PADDING);
     return rc;
 }
 
@@ -892,9 +899,9 @@ out:
 }
 
 ftk_status
-load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **record_out,
-                uint64_t *id_out)
+load_input_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
 {
+    struct load_input *input = reader;
     struct input_chunk *chunk = &input->chunks[input->current];
     const struct input_row *row;
     ftk_status rc = FTK_OK;
@@ -956,7 +963,7 @@ load_input_line(struct load_input *input)
 }
 
 void
-load_input_row_get(struct load_input *input, struct load_input_row *row_out)
+load_input_row_get(void *reader, struct load_input_row *row_out)
 {
-    input__row_show(input, record_offset(input), row_out);
+    input__row_show(reader, record_offset(reader), row_out);
 }

@@ -224,21 +224,6 @@ input__escapes_observe(struct input_chunk *chunk, struct ftk_text text)
     }
 }
 
-static void
-booleans_note(const struct load_input *input, FILE *out)
-{
-    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
-        const struct input_field *field = input__field(&input->fields, i);
-        const char *name = input__field_name(&input->fields, field);
-
-        if (field->type == KILN_BOOL && !field->declared)
-            fprintf(out,
-                    "note: in '%s', t and f are read as booleans; --type %s:text keeps them as "
-                    "letters\n",
-                    name, name);
-    }
-}
-
 void
 input__escapes_note(const struct load_input *input, FILE *out)
 {
@@ -256,8 +241,6 @@ input__escapes_note(const struct load_input *input, FILE *out)
         input->options.separator == 0 &&
         strpbrk(input__field_name(&input->fields, input__field(&input->fields, 0)), ",;|") != NULL)
         fputs("note: the input has no tabs, and is read as one column; see --separator\n", out);
-    if (dialect->escape == LOAD_INPUT_ESCAPE_POSTGRES)
-        booleans_note(input, out);
     if (dialect->crlf)
         fputs("note: rows are read as ending in CR LF, so the CR is no part of the last cell\n",
               out);

@@ -28,14 +28,6 @@ struct trial {
     size_t row_count, width, score;
 };
 
-static const char *
-text_end(const struct load_input *input)
-{
-    struct ftk_text text = input__pending(input);
-
-    return text.bytes + text.size;
-}
-
 /* ---- separator ------------------------------------------------------------------------------- */
 
 bool
@@ -65,10 +57,11 @@ row_describe(const struct input_head *head, struct row *row)
 static void
 rows_take(struct input_head *head, const struct input_dialect *dialect, struct trial *trial)
 {
-    const char *end = text_end(head->input), *next;
+    const struct ftk_text text = input__pending(head->input);
+    const char *end = text.bytes + text.size, *next;
     bool after_blank = false;
 
-    head->split.at = input__pending(head->input).bytes;
+    head->split.at = text.bytes;
     while (head->split.at < end && trial->row_count < ROWS_MAX) {
         struct row row = {
             .start = head->split.at, .first = {"", 0}, .last = {"", 0}, .after_blank = after_blank};
@@ -349,7 +342,9 @@ titles_skip(struct input_head *head, bool has_header)
     }
     if (count == 0)
         likely_header_keep(input, &trial);
+    input->keeps_preamble = false; /* a list of refused rows starts with the header */
     input__skip(input, (size_t)(trial.rows[count].start - start));
+    input->keeps_preamble = options->refuses;
     if (count == 0)
         return FTK_OK;
     input__show(shown,

@@ -161,16 +161,10 @@ input__fields_copy(struct input_fields *to, const struct input_fields *from)
     FTK_TRY(buffer_copy(&to->entries, &from->entries));
     FTK_TRY(buffer_copy(&to->keys, &from->keys));
     FTK_TRY(buffer_copy(&to->slots, &from->slots));
-    input__evidence_clear(to);
+    for (uint32_t i = 0; i < input__field_count(to); i++)
+        input__field(to, i)->evidence = (struct input_evidence){.readings = INPUT_AS_ANYTHING};
 out:
     return rc;
-}
-
-void
-input__evidence_clear(struct input_fields *fields)
-{
-    for (uint32_t i = 0; i < input__field_count(fields); i++)
-        input__field(fields, i)->evidence = (struct input_evidence){.readings = INPUT_AS_ANYTHING};
 }
 
 void
@@ -314,15 +308,11 @@ static bool
 awaits_option(const struct input_field *field, struct ftk_text value)
 {
     struct ftk_decimal number;
-    int64_t time;
 
     if (field->type == KILN_DATETIME)
-        return ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
-               ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time) ||
-               ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number);
+        return input__is_ordered_date(value) || ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number);
     return field->type != KILN_BOOL && !ftk_decimal_scan(value, field->style, &number) &&
-           (ftk_decimal_scan(value, FTK_DECIMAL_COMMA, &number) ||
-            ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number));
+           input__is_marked_number(value);
 }
 
 static bool

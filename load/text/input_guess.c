@@ -353,16 +353,19 @@ advice_shifts(const struct search *search)
     const struct load_input_options *given = &search->input->source.given;
     const struct load_input_options *kept = &search->kept.options;
     const uint64_t line = search->uneven_line;
+    const bool is_unquoted = kept->quote != given->quote || kept->escape == LOAD_INPUT_ESCAPE_NONE;
 
-    if (kept->short_rows != given->short_rows && kept->long_rows != given->long_rows)
+    if (kept->long_rows != given->long_rows &&
+        (kept->short_rows != given->short_rows || is_unquoted))
         return true;
     for (uint32_t i = 0; line != 0 && i < input__field_count(fields); i++) {
         const struct input_evidence *evidence = &input__field(fields, i)->evidence;
-        const bool was_typed = evidence->typed > 0 && evidence->first.line < line;
+        const bool is_typed =
+            evidence->first.line < line || evidence->typed + 1 == evidence->judged;
         const bool is_near = evidence->odd.line - line <= TITLE_LINES_MAX; /* wraps above it */
 
-        if (was_typed && is_near &&
-            !input__is_marker((struct ftk_text){evidence->odd.text, evidence->odd.size}))
+        if (is_typed && evidence->typed > 0 && is_near &&
+            !input__is_marker(input__example_text(&evidence->odd)))
             return true;
     }
     return false;
@@ -415,12 +418,11 @@ input__header_refuse(const struct load_input *input, const char *evidence)
 
 /* Whether the name is a word, and every value below it is a number, a date or a boolean. */
 static bool
-proves_header(const struct load_input *input, const struct input_field *field)
+proves_header(const struct input_field *field)
 {
     const struct input_evidence *evidence = &field->evidence;
-    const struct ftk_text name = input__field_key(&input->fields, field);
 
-    if (!field->required || input__resembles_value(input, name))
+    if (!field->is_word)
         return false;
     return evidence->typed > 0 && evidence->typed + evidence->marked == evidence->judged;
 }
@@ -432,48 +434,88 @@ header_check(const struct load_input *input)
     if (!input->typed_header)
         return FTK_OK;
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++)
-        if (proves_header(input, input__field(&input->fields, i)))
+        if (proves_header(input__field(&input->fields, i)))
             return FTK_OK;
     return input__header_refuse(input, "");
 }
 
-/* Whether the first row has no number or date, and has a word in a column that otherwise has. */
+/* Whether a column has numbers or dates, apart from a few words that headers could explain.  The
+ * first of those is evidence->odd. */
+static bool
+has_stray_word(const struct load_input *input, const struct input_evidence *evidence)
+{
+    enum { HEADER_ROWS_MAX = 3 };
+    const uint64_t words = evidence->judged - evidence->typed - evidence->marked;
+
+    if (words == 0 || words > HEADER_ROWS_MAX || words >= evidence->typed)
+        return false;
+    return !input__resembles_value(input, input__example_text(&evidence->odd));
+}
+
+/* Whether the first row has no number or date, and has a word above such values, or below a name
+ * that spans several columns. */
 static bool
 has_second_header(const struct load_input *input)
 {
-    enum { HEADER_ROWS_MAX = 3 };
     const uint64_t line = input->body_place.line;
-    bool is_above_values = false;
+    bool is_suspect = false, follows_name = false;
+
+    for (uint32_t i = 0; i < input->columns.size / sizeof(uint32_t); i++) {
+        const struct input_field *field = input__field(&input->fields, i);
+        const bool is_spanned = follows_name && !field->required;
+
+        follows_name |= field->required;
+        if (field->evidence.first.line != line)
+            continue;
+        if (field->evidence.odd.line != line) /* the cell has a type */
+            return false;
+        is_suspect |= is_spanned || has_stray_word(input, &field->evidence);
+    }
+    return is_suspect;
+}
+
+/* The line of a row that has different words in all columns of numbers or dates, or 0. */
+static uint64_t
+other_header_find(const struct load_input *input)
+{
+    const struct input_example *word = NULL;
+    bool differs = false;
 
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
         const struct input_evidence *evidence = &input__field(&input->fields, i)->evidence;
-        const struct ftk_text cell = {evidence->first.text, evidence->first.size};
-        const uint64_t words = evidence->judged - evidence->typed - evidence->marked;
 
-        if (evidence->first.line != line)
+        if (evidence->typed > 0 && evidence->readings != 0)
+            return 0;
+        if (!has_stray_word(input, evidence))
             continue;
-        if (evidence->odd.line != line) /* the cell has a type */
-            return false;
-        if (words <= HEADER_ROWS_MAX && words < evidence->typed)
-            is_above_values |= !input__resembles_value(input, cell);
+        word = word != NULL ? word : &evidence->odd;
+        if (evidence->odd.line != word->line)
+            return 0;
+        differs |=
+            !input__texts_are_equal(input__example_text(&evidence->odd), input__example_text(word));
     }
-    return is_above_values;
+    return differs ? word->line : 0;
 }
 
 static ftk_status
-second_header_check(const struct load_input *input)
+later_headers_check(const struct load_input *input)
 {
-    const uint64_t line = input->body_place.line;
+    uint64_t line = input->body_place.line;
 
-    if (input->header_line == 0 || input->options.skip_given)
+    if (input->header_line == 0 || input->options.skip_given || input->dumped)
         return FTK_OK;
-    if (input->dumped || !has_second_header(input))
+    if (has_second_header(input))
+        return FTK_FAIL(FTK_INVALID,
+                        "line %" PRIu64 " may be a second header or a row of units; --skip %" PRIu64
+                        " loads it as data, --skip %" PRIu64
+                        " makes it the header, and --skip %" PRIu64 " with --fields omits both",
+                        line, input->header_line - 1, line - 1, line);
+    if ((line = other_header_find(input)) == 0)
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
-                    "line %" PRIu64 " may be a second header or a row of units; --skip %" PRIu64
-                    " loads it as data, --skip %" PRIu64 " makes it the header, and --skip %" PRIu64
-                    " with --fields omits both",
-                    line, input->header_line - 1, line - 1, line);
+                    "line %" PRIu64 " may be the header of another table; split the file, or load "
+                    "it as data with --skip %" PRIu64,
+                    line, input->header_line - 1);
 }
 
 /* The line that may be a comment: a header such as "# made in May, by Ann", or a row that makes a
@@ -530,7 +572,7 @@ apostrophes_check(const struct load_input *input)
         const struct input_example *first = &field->evidence.first;
 
         if (is_between_apostrophes(input__field_key(&input->fields, field)) ||
-            is_between_apostrophes((struct ftk_text){first->text, first->size}))
+            is_between_apostrophes(input__example_text(first)))
             return FTK_FAIL(FTK_INVALID,
                             "apostrophes may be the quotes of column %" PRIu32 "; --quote \"'\" "
                             "removes them, and --quote '\"' keeps them",
@@ -565,7 +607,7 @@ readings_check(const struct load_input *input)
 
     FTK_TRY(comments_check(input));
     FTK_TRY(header_check(input));
-    FTK_TRY(second_header_check(input));
+    FTK_TRY(later_headers_check(input));
     FTK_TRY(apostrophes_check(input));
     FTK_TRY(spaces_check(input));
     rc = input__part_check(input);

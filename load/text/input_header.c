@@ -110,6 +110,7 @@ column_add(struct input_head *head, kiln_type type, struct input_place place)
     struct load_input *input = head->input;
     size_t column = input->columns.size / sizeof(uint32_t) + 1;
     bool named = head->name.size > 0;
+    const bool is_word = named && !input__resembles_value(input, name_text(head));
     struct input_field *field;
     uint32_t index;
     bool repeated = named && input__field_find(&input->fields, name_text(head), &index);
@@ -133,6 +134,7 @@ column_add(struct input_head *head, kiln_type type, struct input_place place)
     field->type = type != 0 ? type : field->type;
     field->column = true;
     field->required = named;
+    field->is_word = is_word;
     field->place = place;
     if (named || input->options.no_header)
         input->columns_min = column;
@@ -193,7 +195,6 @@ out:
 ftk_status
 input__list_read(struct input_head *head, struct ftk_text list, bool spaced)
 {
-    static const char padding[INPUT_PADDING];
     struct ftk_buffer padded = {0};
     struct input_dialect dialect = {
         .separator = ',', .quote = '"', .line_end = '\n', .trim = spaced};
@@ -201,8 +202,7 @@ input__list_read(struct input_head *head, struct ftk_text list, bool spaced)
     ftk_status rc;
 
     ftk_buffer_add(&padded, list.bytes, list.size);
-    ftk_buffer_add(&padded, padding, sizeof(padding));
-    FTK_TRY(ftk_buffer_status(&padded));
+    FTK_TRY(input__pad(&padded));
     list.bytes = (const char *)padded.bytes;
     FTK_TRY(row_split(head, &dialect, list, &place));
     if (head->split.at != list.bytes + list.size)
@@ -274,8 +274,7 @@ listed_header_skip(struct input_head *head)
             input__field_key(&input->fields, input__field(&input->fields, columns[i]));
 
         same = name_take(head, &input->dialect, &head->split.cells[i], &type) == FTK_OK &&
-               head->name.size == key.size &&
-               strncasecmp(key.bytes, name_text(head).bytes, key.size) == 0;
+               input__texts_match(key, name_text(head));
     }
     if (!same)
         return;
@@ -452,12 +451,15 @@ ftk_status
 input__header_read(struct input_head *head)
 {
     struct load_input *input = head->input;
+    const uint64_t offset = input->body_offset;
     ftk_status rc;
 
     if (input->options.fields == NULL && !input->dialect.script)
         FTK_TRY(header_read(head));
     else if (!input->dialect.script)
         listed_header_skip(head);
+    if (input->keeps_preamble && input->body_offset == offset)
+        input__preamble_complete(input);
     FTK_TRY(input__header_keep(head));
     if (header_is_given(input))
         input->typed_header = false;

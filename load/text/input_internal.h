@@ -56,7 +56,6 @@ enum input_event {
     INPUT_EVENT_EMPTY_ROW,
     INPUT_EVENT_END_MARK,
     INPUT_EVENT_LONG_ROW,
-    INPUT_EVENT_NEXT_ARRAY,
     INPUT_EVENT_KEY_CHANGED,
     INPUT_EVENT_HEADER, /* repeated, and skipped */
     INPUT_EVENT_HEADER_LOADED,
@@ -100,6 +99,12 @@ struct input_example {
     uint64_t line;
 };
 
+static inline struct ftk_text
+input__example_text(const struct input_example *example)
+{
+    return (struct ftk_text){example->text, example->size};
+}
+
 /* What the survey has learned about a field. */
 struct input_evidence {
     uint32_t readings; /* that fit every value */
@@ -139,6 +144,7 @@ struct input_field {
     bool text_cells; /* a local field of type any, as in SQL, whose affinity converts a cell */
     bool column;     /* of CSV */
     bool required;   /* bind it even if it has no value */
+    bool is_word;    /* its cell of the header is not empty, and resembles no value */
     bool defined;    /* by this load */
     bool widened;    /* a column of type any, whose cells try the type `base` first */
     bool means_day;  /* SQL has declared it as DATE */
@@ -163,6 +169,13 @@ static inline bool
 input__texts_are_equal(struct ftk_text a, struct ftk_text b)
 {
     return a.size == b.size && memcmp(a.bytes, b.bytes, a.size) == 0;
+}
+
+/* The same, but in any case of the ASCII letters. */
+static inline bool
+input__texts_match(struct ftk_text a, struct ftk_text b)
+{
+    return a.size == b.size && strncasecmp(a.bytes, b.bytes, a.size) == 0;
 }
 
 static inline struct ftk_text
@@ -192,6 +205,9 @@ bool input__convert(const struct load_input *input, struct input_field *field,
                     struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
 /* Whether a number would lose digits as a double, and is no integer of 64 bits either. */
 bool input__loses_digits(struct ftk_text value, enum ftk_decimal_style style);
+/* Whether the value is a number with a decimal point or comma, or a date in either order. */
+bool input__is_marked_number(struct ftk_text value);
+bool input__is_ordered_date(struct ftk_text value);
 /* The error for a value that does not fit. */
 ftk_status input__misfit(const struct load_input *input, const struct input_field *field,
                          const char *name, struct ftk_text value);
@@ -267,7 +283,6 @@ bool input__key_find(const struct input_fields *fields, struct ftk_text key, boo
 ftk_status input__key_add(struct input_fields *fields, struct ftk_text key, bool nested,
                           uint32_t *index_out);
 ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
-void input__evidence_clear(struct input_fields *fields);
 void input__fields_release(struct input_fields *fields);
 
 /* ---- chunks (input_chunks.c) ----------------------------------------------------------------- */
@@ -345,6 +360,8 @@ ftk_status input__append(struct input_chunk *chunk, struct input_field *field,
 /* Add the chunk's evidence to the reader's. */
 ftk_status input__evidence_merge(struct load_input *input, struct input_chunk *chunk);
 
+/* Write INPUT_PADDING zero bytes after the buffer's text.  They do not count in its size. */
+ftk_status input__pad(struct ftk_buffer *buffer);
 /* Read until `size` bytes are pending or the input ends.  With `once`, one read is enough. */
 ftk_status input__fill(struct load_input *input, size_t size, bool once);
 /* Whether all of the text has been pending. */
@@ -369,6 +386,8 @@ void input__chunks_release(struct load_input *input);
 
 /* The end of the row that has chunk->error, or NULL if it is not certain where the next begins. */
 const char *input__bad_row_end(struct input_chunk *chunk);
+/* Add a header to the preamble of CSV that has none. */
+void input__preamble_complete(struct load_input *input);
 /* Describe the row at an offset of the current chunk. */
 void input__row_show(struct load_input *input, size_t offset, struct load_input_row *row_out);
 
@@ -643,6 +662,8 @@ void input__reshape_release(struct input_reshape *reshape);
 
 /* ---- types (input_types.c) ------------------------------------------------------------------- */
 
+/* Set input->has_decimal_comma, once the evidence is complete. */
+void input__marks_observe(struct load_input *input);
 /* The type that the values suggest. */
 kiln_type input__type_infer(const struct load_input *input, const struct input_field *field);
 ftk_status input__types_declare(struct load_input *input);
@@ -723,9 +744,10 @@ struct load_input {
     struct ftk_buffer gutters; /* of the dialect */
     struct input_repeats repeats;
     uint64_t header_line;
-    uint32_t doubts; /* INPUT_DOUBT_* */
-    bool dumped;     /* kiln wrote the CSV, so cells are taken as they are */
-    bool sampled;    /* the survey has not seen all of the input */
+    uint32_t doubts;        /* INPUT_DOUBT_* */
+    bool dumped;            /* kiln wrote the CSV, so cells are taken as they are */
+    bool sampled;           /* the survey has not seen all of the input */
+    bool has_decimal_comma; /* its separator or one of its columns suggests that */
 
     /* The rest belongs to the caller's thread. */
     _Alignas(128) struct input_fields fields;

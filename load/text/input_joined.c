@@ -14,13 +14,6 @@
 
 enum { ROWS_MAX = 20 };
 
-static bool
-cells_are_equal(const struct input_cell *a, const struct input_cell *b)
-{
-    return a->text.size == b->text.size &&
-           strncasecmp(a->text.bytes, b->text.bytes, a->text.size) == 0;
-}
-
 /* Whether one of the first rows has a number, a date or a boolean under a name that is none. */
 static bool
 rows_are_typed(struct input_head *head, const struct input_cell *names, size_t count)
@@ -127,15 +120,13 @@ filter_add(struct load_input *input, struct ftk_text name)
 ftk_status
 input__header_keep(struct input_head *head)
 {
-    static const char padding[INPUT_PADDING];
     struct load_input *input = head->input;
     struct input_repeats *repeats = &input->repeats;
     struct input_split split = {.capacity = input->columns.size / sizeof(uint32_t)};
     size_t size = repeats->text.size, words = 0;
     ftk_status rc;
 
-    ftk_buffer_add(&repeats->text, padding, sizeof(padding));
-    FTK_TRY(ftk_buffer_status(&repeats->text));
+    FTK_TRY(input__pad(&repeats->text));
     split.cells = (struct input_cell *)(void *)ftk_buffer_reserve(
         &repeats->cells, (split.capacity + 1) * sizeof(*split.cells));
     FTK_TRY(ftk_buffer_status(&repeats->cells));
@@ -165,7 +156,7 @@ static bool
 cells_are_among(const struct input_cell *cells, const struct input_cell *others, size_t count)
 {
     for (size_t i = 0, j; i < count; i++) {
-        for (j = 0; j < count && !cells_are_equal(&cells[i], &others[j]);)
+        for (j = 0; j < count && !input__texts_match(cells[i].text, others[j].text);)
             j++;
         if (j == count)
             return false;
@@ -181,7 +172,7 @@ starts_another_table(const struct input_repeats *repeats, const struct input_spl
     const size_t common = split->count < repeats->count ? split->count : repeats->count;
     size_t same = 0;
 
-    while (same < common && cells_are_equal(&split->cells[same], &names[same]))
+    while (same < common && input__texts_match(split->cells[same].text, names[same].text))
         same++;
     return same >= 2 && 2 * same > common && split->filled != repeats->count;
 }
@@ -202,7 +193,7 @@ input__header_match(struct input_chunk *chunk, const struct input_split *split, 
     }
     if (split->count != repeats->count)
         return FTK_OK;
-    while (same < split->count && cells_are_equal(&split->cells[same], &names[same]))
+    while (same < split->count && input__texts_match(split->cells[same].text, names[same].text))
         same++;
     if (same < split->count && (!cells_are_among(split->cells, names, split->count) ||
                                 !cells_are_among(names, split->cells, split->count)))

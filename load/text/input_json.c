@@ -694,8 +694,6 @@ element_seek(struct input_chunk *chunk, struct ftk_json_scan *json, bool *more_o
 
     *more_out = false;
     for (; (next = ftk_json_peek(json)) == (closed ? '[' : ']'); json->at++) {
-        if (closed)
-            input__event(chunk, INPUT_EVENT_NEXT_ARRAY, json->at);
         closed = !closed;
         first = true;
     }
@@ -762,15 +760,13 @@ out:
 ftk_status
 input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text text)
 {
-    static const char padding[INPUT_PADDING];
     struct parser parser = {.chunk = chunk, .in_cell = true};
     const bool any = field_at(&parser, index)->type == KILN_ANY;
     ftk_status rc;
 
     ftk_buffer_clear(&chunk->group);
     ftk_buffer_add(&chunk->group, text.bytes, text.size);
-    ftk_buffer_add(&chunk->group, padding, sizeof(padding));
-    FTK_TRY(ftk_buffer_status(&chunk->group));
+    FTK_TRY(input__pad(&chunk->group));
     parser.key = (const char *)chunk->group.bytes;
     parser.json = (struct ftk_json_scan){parser.key, parser.key + text.size};
     if (ftk_json_peek(&parser.json) != '{' && !any)

@@ -62,16 +62,6 @@ raw_text(const struct input_reshape_state *state)
                              state->raw.size - state->taken};
 }
 
-static ftk_status
-padding_add(struct ftk_buffer *buffer)
-{
-    uint8_t *padding = ftk_buffer_reserve(buffer, INPUT_PADDING);
-
-    if (padding != NULL)
-        memset(padding, 0, INPUT_PADDING);
-    return ftk_buffer_status(buffer);
-}
-
 /* Read once, and on until `size` bytes are unread.  A pipe in batches is not waited for. */
 static ftk_status
 raw_fill(struct load_input *input, size_t size)
@@ -86,7 +76,7 @@ raw_fill(struct load_input *input, size_t size)
         rc = ftk_decoder_read(&input->decoder, &state->raw, READ_BYTES);
     while (rc == FTK_OK && state->raw.size < size && !input->decoder.ended &&
            (input->options.batch == 0 || state->raw.size > INPUT_HEAD_BYTES));
-    FTK_KEEP_FIRST(padding_add(&state->raw));
+    FTK_KEEP_FIRST(input__pad(&state->raw));
     return rc;
 }
 
@@ -283,7 +273,7 @@ names_keep(struct input_reshape_state *state, struct ftk_text names)
 {
     ftk_buffer_clear(&state->names);
     ftk_buffer_add(&state->names, names.bytes, names.size);
-    return padding_add(&state->names);
+    return input__pad(&state->names);
 }
 
 /* ---- tables in memory ------------------------------------------------------------------------ */
@@ -707,7 +697,7 @@ input__reshape_begin(struct load_input *input)
     state = reshape->state;
     state->place = reshape->start;
     ftk_buffer_add(&state->raw, text.bytes, text.size);
-    FTK_TRY(padding_add(&state->raw));
+    FTK_TRY(input__pad(&state->raw));
     ftk_buffer_clear(&input->pending);
     input->taken = 0;
     input->dropped = input->body_offset = 0;

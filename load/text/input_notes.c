@@ -23,12 +23,6 @@ type_quote(char quoted[INPUT_QUOTED_MAX], const struct load_input *input,
 
 /* ---- fields ---------------------------------------------------------------------------------- */
 
-static const char *
-example_show(char shown[INPUT_SHOWN_MAX], const struct input_example *example)
-{
-    return input__show(shown, (struct ftk_text){example->text, example->size});
-}
-
 /* Three short numbers with the same mark between them, such as 29.02.24, and no fourth. */
 static bool
 resembles_date(const struct input_example *example)
@@ -64,7 +58,8 @@ mixture_note(const struct load_input *input, const struct input_field *field, co
         (type == KILN_TEXT && 2 * evidence->typed + evidence->marked < evidence->judged))
         return false;
     fprintf(out, "note: '%s' is text because of \"%s\" in %s %" PRIu64, name,
-            example_show(shown, &evidence->odd), load_input_line_unit(input), evidence->odd.line);
+            input__show(shown, input__example_text(&evidence->odd)), load_input_line_unit(input),
+            evidence->odd.line);
     if (type != KILN_TEXT) {
         snprintf(words, sizeof(words), "%.150s%s%s", nulls, input->options.nulls != NULL ? "," : "",
                  evidence->words);
@@ -104,16 +99,9 @@ text_note(const struct load_input *input, const struct input_field *field, const
 
         if (merged != NULL && input_column_type(merged) == KILN_TEXT)
             return; /* the note is on the file that makes it text */
-        if (input->target->is_table)
-            return;
-        if (field->defined)
+        if (field->defined && !input->target->is_table)
             fprintf(out, "note: '%s' is loaded as text; --type %s gives it its type\n", name,
                     type_quote(quoted, input, field, load_type_name(inferred)));
-        else
-            fprintf(out,
-                    "note: '%s' looks like %s, but the field exists as text, and has one type "
-                    "in a container\n",
-                    name, load_type_name(inferred));
     } else if (field->json) {
         fprintf(out, "note: '%s' is stored as JSON text, because the field is declared as text\n",
                 name);
@@ -134,7 +122,7 @@ text_note(const struct load_input *input, const struct input_field *field, const
         fprintf(out,
                 "note: '%s' is text; if \"%s\" is a date, give its pattern with "
                 "--date-format\n",
-                name, example_show(shown, &evidence->first));
+                name, input__show(shown, input__example_text(&evidence->first)));
     }
 }
 
@@ -161,6 +149,8 @@ field_notes(const struct load_input *input, const struct input_field *field, FIL
 {
     const char *name = input__field_name(&input->fields, field);
     const struct input_evidence *evidence = &field->evidence;
+    const bool has_word =
+        field->column && evidence->odd.size > 0 && (evidence->saw & INPUT_SAW_CODE) == 0;
 
     if (field->declared && field->field == 0 && !field->column && !input->options.several)
         fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
@@ -176,6 +166,14 @@ field_notes(const struct load_input *input, const struct input_field *field, FIL
             "note: '%s' was inferred as %s, and is widened to %s, because a cell does not fit%s\n",
             name, load_type_name(field->base), load_type_name(field->type),
             field->widened ? "; each value keeps its own type" : "");
+    if (field->meant != 0 && has_word)
+        fprintf(out,
+                "note: '%s' is declared for %s, but \"%s\" in %s %" PRIu64
+                " stays text; see --null%s\n",
+                name, field->meant == KILN_DOUBLE ? "numbers" : "dates",
+                input__show((char[INPUT_SHOWN_MAX]){0}, input__example_text(&evidence->odd)),
+                load_input_line_unit(input), evidence->odd.line,
+                field->meant == KILN_DOUBLE ? "" : " and --date-format");
     spellings_note(input, field, name, out);
     if (field->type == KILN_TEXT)
         text_note(input, field, name, out);
@@ -194,7 +192,6 @@ event_notes(const struct load_input *input, FILE *out)
         [INPUT_EVENT_EMPTY_ROW] = "has only empty cells, and such rows are skipped",
         [INPUT_EVENT_END_MARK] = "has only zero bytes or Ctrl-Z, and is skipped",
         [INPUT_EVENT_LONG_ROW] = "is the first with more cells than there are columns",
-        [INPUT_EVENT_NEXT_ARRAY] = "starts another array, and the records of all arrays are loaded",
         [INPUT_EVENT_HEADER] = "repeats the header, as joined files do, and such lines are skipped",
         [INPUT_EVENT_HEADER_LOADED] =
             "has only the names of the header, and is loaded as a record; "
@@ -211,8 +208,9 @@ event_notes(const struct load_input *input, FILE *out)
 }
 
 void
-load_input_notes(const struct load_input *input, FILE *out)
+load_input_notes(const void *reader, FILE *out)
 {
+    const struct load_input *input = reader;
     const char *notes = (const char *)input->notes.bytes, *end;
     bool has_dates = false, inferred = false;
 

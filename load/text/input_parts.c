@@ -20,14 +20,6 @@ input_parts_check(const struct input_parts *parts)
     return FTK_OK;
 }
 
-static bool
-has_header(const struct load_input *input)
-{
-    if (input->options.fields != NULL || input->options.no_header)
-        return false;
-    return !input->dialect.script;
-}
-
 static ftk_status
 header_keep(struct input_parts *parts, const struct load_input *input)
 {
@@ -69,7 +61,7 @@ input__part_check(const struct load_input *input)
     struct input_parts *parts = input->options.parts;
     const bool is_proven = input->repeats.typed || input->dumped;
 
-    if (parts == NULL || input->options.skip_given || !has_header(input))
+    if (parts == NULL || input->options.skip_given || input->header_line == 0)
         return FTK_OK;
     if (parts->width == 0)
         return header_keep(parts, input);

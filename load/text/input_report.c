@@ -52,8 +52,9 @@ is_reported(const struct input_fields *fields, const struct input_field *field)
 }
 
 void
-load_input_report(const struct load_input *input, FILE *out)
+load_input_report(const void *reader, FILE *out)
 {
+    const struct load_input *input = reader;
     const struct input_fields *fields = &input->fields;
     char separator = input->dialect.separator;
 
@@ -77,8 +78,9 @@ load_input_report(const struct load_input *input, FILE *out)
 }
 
 json_t *
-load_input_report_json(const struct load_input *input)
+load_input_report_json(const void *reader)
 {
+    const struct load_input *input = reader;
     const struct input_fields *fields = &input->fields;
     json_t *types = json_object(), *report;
 

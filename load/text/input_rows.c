@@ -96,6 +96,28 @@ input__bad_row_end(struct input_chunk *chunk)
     }
 }
 
+/* A list of refused rows gets its width, separator and padding from this header, because its own
+ * rows may be malformed. */
+void
+input__preamble_complete(struct load_input *input)
+{
+    const struct input_dialect *dialect = &input->dialect;
+    const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
+    const char separator[] = {dialect->separator, dialect->trim ? ' ' : 0, 0};
+    const char quote[] = {dialect->quote, 0};
+
+    if (dialect->script || dialect->gap != 0)
+        return;
+    for (size_t i = 0; i < input->columns.size / sizeof(*columns); i++) {
+        const struct input_field *field = input__field(&input->fields, columns[i]);
+        const char *name = input__field_key(&input->fields, field).bytes;
+        const char *around = strchr(name, dialect->separator) != NULL ? quote : "";
+
+        ftk_buffer_printf(&input->preamble, "%s%s%s%s", i > 0 ? separator : "", around, name,
+                          around);
+    }
+}
+
 void
 input__row_show(struct load_input *input, size_t offset, struct load_input_row *row_out)
 {

@@ -12,7 +12,7 @@
 
 enum {
     SKIP_BYTES = 1 << 20,
-    RULES_VERSION = 3, /* raise it when the survey accepts other input, or reads it differently */
+    RULES_VERSION = 4, /* raise it when the survey accepts other input, or reads it differently */
 };
 
 /* ---- the memo -------------------------------------------------------------------------------- */
@@ -114,14 +114,6 @@ out:
 
 /* ---- the source ------------------------------------------------------------------------------ */
 
-static bool
-text_recognizes(const char *name, struct ftk_span head)
-{
-    (void)name;
-    (void)head;
-    return true;
-}
-
 static ftk_status
 text_open(int fd, const struct load_input_options *options, struct ftk_span bytes,
           void **reader_out)
@@ -141,15 +133,10 @@ text_open(int fd, const struct load_input_options *options, struct ftk_span byte
     input->surveyed = head.surveyed;
     memcpy(input->event_lines, head.event_lines, sizeof(head.event_lines));
     rc = fields_restore(input, &memo);
+    input__marks_observe(input);
 out:
     *reader_out = input;
     return rc;
-}
-
-static void
-text_close(void *reader)
-{
-    load_input_close(reader);
 }
 
 static ftk_status
@@ -160,29 +147,11 @@ text_describe(void *reader, struct input_columns *columns, struct ftk_buffer *me
     return input__fields_describe(reader, columns);
 }
 
-static ftk_status
-text_bind(void *reader, kiln_txn *txn, struct load_target *target)
-{
-    return load_input_bind(reader, txn, target);
-}
-
-static ftk_status
-text_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_t *id_out)
-{
-    return load_input_next(reader, txn, record_out, id_out);
-}
-
 static uint64_t
 text_place(void *reader, const char **unit_out)
 {
     *unit_out = load_input_line_unit(reader);
     return load_input_line(reader);
-}
-
-static void
-text_row(void *reader, struct load_input_row *row_out)
-{
-    load_input_row_get(reader, row_out);
 }
 
 /* A row of CSV starts a line, so the lines above the last stored row need no parsing. */
@@ -220,24 +189,6 @@ out:
     return rc;
 }
 
-static void
-text_report(const void *reader, FILE *out)
-{
-    load_input_report(reader, out);
-}
-
-static json_t *
-text_report_json(const void *reader)
-{
-    return load_input_report_json(reader);
-}
-
-static void
-text_notes(const void *reader, FILE *out)
-{
-    load_input_notes(reader, out);
-}
-
 static const char *
 text_chosen(const void *reader)
 {
@@ -247,15 +198,14 @@ text_chosen(const void *reader)
 }
 
 const struct input_source_ops input_text_source = {.chosen = text_chosen,
-                                                   .recognizes = text_recognizes,
                                                    .open = text_open,
-                                                   .close = text_close,
+                                                   .close = load_input_close,
                                                    .describe = text_describe,
-                                                   .bind = text_bind,
-                                                   .next = text_next,
+                                                   .bind = load_input_bind,
+                                                   .next = load_input_next,
                                                    .place = text_place,
-                                                   .row = text_row,
+                                                   .row = load_input_row_get,
                                                    .skip = text_skip,
-                                                   .report = text_report,
-                                                   .report_json = text_report_json,
-                                                   .notes = text_notes};
+                                                   .report = load_input_report,
+                                                   .report_json = load_input_report_json,
+                                                   .notes = load_input_notes};

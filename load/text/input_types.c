@@ -26,8 +26,7 @@ column_find(const struct load_input *input, struct ftk_text *name_inout)
         const struct ftk_text key =
             input__field_key(&input->fields, input__field(&input->fields, index));
 
-        if (key.size == name_inout->size &&
-            strncasecmp(key.bytes, name_inout->bytes, key.size) == 0) {
+        if (input__texts_match(key, *name_inout)) {
             *name_inout = key;
             return true;
         }
@@ -110,13 +109,25 @@ style_infer(const struct load_input *input, const struct input_field *field)
     return FTK_DECIMAL_STYLE_COUNT;
 }
 
+void
+input__marks_observe(struct load_input *input)
+{
+    input->has_decimal_comma = input->dialect.separator == ';';
+    for (uint32_t i = 0; input->format == INPUT_CSV && i < input__field_count(&input->fields);
+         i++) {
+        const uint32_t readings = input__field(&input->fields, i)->evidence.readings;
+
+        input->has_decimal_comma |= readings == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA);
+    }
+}
+
 /* Whether numbers such as 1.234 could also have a point that groups digits. */
 static bool
 point_is_doubtful(const struct load_input *input, const struct input_field *field)
 {
     uint32_t readings = field->evidence.readings;
 
-    return input->dialect.separator == ';' && input->options.decimal == 0 && !input->dumped &&
+    return input->has_decimal_comma && input->options.decimal == 0 && !input->dumped &&
            (readings & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) == INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) &&
            (readings & INPUT_AS_INT(FTK_DECIMAL_COMMA)) != 0;
 }
@@ -184,8 +195,8 @@ alternatives_add(const struct load_input *input, const struct input_field *field
     const enum ftk_decimal_style style = style_infer(input, field);
     const uint32_t readings = field->evidence.readings;
     /* A mark that may group digits is settled only by a file with the same convention. */
-    const uint32_t usual =
-        INPUT_AS_NUMBER(input->dialect.separator == ';' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
+    const bool has_commas = input->dialect.separator == ';' || point_is_doubtful(input, field);
+    const uint32_t usual = INPUT_AS_NUMBER(has_commas ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
 
     if (field->evidence.first.size == 3 && memcmp(field->evidence.first.text, "Nan", 3) == 0)
         return; /* without any number, that is a name */
@@ -395,7 +406,7 @@ field_offer(const struct load_input *input, struct input_field *field, bool list
     }
     column.has_literals = !field->column;
     column.has_date_format = input->options.date_format != NULL;
-    column.word = (struct ftk_text){field->evidence.odd.text, field->evidence.odd.size};
+    column.word = input__example_text(&field->evidence.odd);
     if (field->late)
         column.flags |= INPUT_COLUMN_LATE;
     for (kiln_type type = KILN_TEXT; type <= KILN_ANY && (merged == 0 || merged == own); type++)
@@ -600,8 +611,9 @@ input__misfits_unbind(struct load_input *input)
 }
 
 ftk_status
-load_input_bind(struct load_input *input, kiln_txn *txn, struct load_target *target)
+load_input_bind(void *reader, kiln_txn *txn, struct load_target *target)
 {
+    struct load_input *input = reader;
     ftk_status rc;
 
     input->target = target;

@@ -422,8 +422,8 @@ input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *
 
 /* ---- columns of SQL that take any value ------------------------------------------------------ */
 
-static bool
-is_marked_number(struct ftk_text value)
+bool
+input__is_marked_number(struct ftk_text value)
 {
     struct ftk_decimal number;
 
@@ -431,8 +431,8 @@ is_marked_number(struct ftk_text value)
            ftk_decimal_scan(value, FTK_DECIMAL_POINT, &number);
 }
 
-static bool
-is_ordered_date(struct ftk_text value)
+bool
+input__is_ordered_date(struct ftk_text value)
 {
     int64_t time;
 
@@ -447,7 +447,7 @@ meant_number_convert(const struct input_field *field, struct ftk_text value, kil
     struct ftk_decimal number;
 
     if (!ftk_decimal_scan(value, field->style, &number))
-        return !is_marked_number(value);
+        return !input__is_marked_number(value);
     if ((number.digits >= INPUT_EXACT_MAX / 2 || number.exponent < -DBL_MAX_10_EXP) &&
         input__loses_digits(value, field->style))
         return false;
@@ -475,7 +475,7 @@ meant_date_convert(const struct input_dates *dates, const struct input_field *fi
     if (!counts && dates->pattern == NULL && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number))
         return true; /* 20240229 is a number in a new column too */
     if (!date_read(dates, field, value, &time.integer))
-        return !is_ordered_date(value);
+        return !input__is_ordered_date(value);
     if (time.integer < YEAR_0 || time.integer >= YEAR_10000)
         return true;
     const bool has_time = dates->unit_digits != 0 || memchr(value.bytes, ':', value.size) != NULL;
@@ -581,7 +581,7 @@ misfit_reason(const struct load_input *input, const struct input_field *field,
         if (numeric)
             return "is not a date-time without a unit: --date-format excel, unix, unix-ms "
                    "or unix-us";
-        if (is_ordered_date(value))
+        if (input__is_ordered_date(value))
             return "needs the order of day and month: --date-format dmy or mdy";
         return "is not a date-time such as 2024-02-29T13:05:00Z; see --date-format and --null";
     }
@@ -590,7 +590,7 @@ misfit_reason(const struct load_input *input, const struct input_field *field,
     if (numeric)
         return field->type == KILN_INT ? "is not a whole number of 64 bits"
                                        : "would change as a double; --type allows that";
-    if (is_marked_number(value))
+    if (input__is_marked_number(value))
         return "needs its decimal mark named: --decimal comma or --decimal point";
     return field->type == KILN_INT ? "is not a whole number; --null names words for no value"
                                    : "is not a number; --null names words for no value";

@@ -223,6 +223,7 @@ input__attempt(struct load_input *input, const struct input_attempt *attempt)
     FTK_TRY(input__types_declare(input));
     if (!attempt->surveyed)
         FTK_TRY(input__survey(input));
+    input__marks_observe(input);
     FTK_TRY(input__rewind(input));
 out:
     return rc;
@@ -341,8 +342,10 @@ load_input_open(int fd, const struct load_input_options *options, struct load_in
 }
 
 void
-load_input_close(struct load_input *input)
+load_input_close(void *reader)
 {
+    struct load_input *input = reader;
+
     if (input == NULL)
         return;
     state_release(input);

@@ -90,7 +90,7 @@ struct load_input_options {
 #define LOAD_INPUT_NO_QUOTE '\n'
 #define LOAD_INPUT_SPACES '\n' /* aligned columns, or cells between runs of blanks */
 
-struct load_input;
+struct load_input; /* the calls of input_source_ops take it as `reader` */
 
 /*
  * Start reading at the descriptor's position.  The caller keeps the descriptor, and closes
@@ -104,10 +104,10 @@ struct load_input;
  */
 ftk_status load_input_open(int fd, const struct load_input_options *options,
                            struct load_input **input_out);
-void load_input_close(struct load_input *input); /* NULL is fine */
+void load_input_close(void *reader); /* NULL is fine */
 
 /* Also returns the errors of load_fit.  The reader borrows the target. */
-ftk_status load_input_bind(struct load_input *input, kiln_txn *txn, struct load_target *target);
+ftk_status load_input_bind(void *reader, kiln_txn *txn, struct load_target *target);
 
 /*
  * The next record, borrowed until the next call, or NULL at the end.  *id_out is 0 if the record
@@ -115,7 +115,7 @@ ftk_status load_input_bind(struct load_input *input, kiln_txn *txn, struct load_
  * reader can only be closed, unless it has set target->has_bad_row.  The error is then that of one
  * row, which the survey has ignored, and which counts as the last record.
  */
-ftk_status load_input_next(struct load_input *input, kiln_txn *txn, const kiln_record **record_out,
+ftk_status load_input_next(void *reader, kiln_txn *txn, const kiln_record **record_out,
                            uint64_t *id_out);
 /* The line on which the last record began.  In JSON whose orient is not "records", its number. */
 uint64_t load_input_line(struct load_input *input);
@@ -123,18 +123,18 @@ uint64_t load_input_line(struct load_input *input);
 struct load_input_row {
     const char *origin;
     bool is_csv;
-    struct ftk_text header; /* of CSV: the lines above the first row, if options.refuses */
+    struct ftk_text header; /* of CSV, with any line that gives its dialect, if options.refuses */
     struct ftk_text text;
 };
-void load_input_row_get(struct load_input *input, struct load_input_row *row_out);
+void load_input_row_get(void *reader, struct load_input_row *row_out);
 /* What load_input_line counts: "line" or "record". */
 const char *load_input_line_unit(const struct load_input *input);
 
 /* After load_input_bind: write the format, the encoding, the separator and each field's type. */
-void load_input_report(const struct load_input *input, FILE *out);
+void load_input_report(const void *reader, FILE *out);
 /* The same as an object, which the caller owns; NULL if memory is short. */
-json_t *load_input_report_json(const struct load_input *input);
+json_t *load_input_report_json(const void *reader);
 /* Write one line, starting with "note: ", for each decision that the user may want to change. */
-void load_input_notes(const struct load_input *input, FILE *out);
+void load_input_notes(const void *reader, FILE *out);
 
 #endif

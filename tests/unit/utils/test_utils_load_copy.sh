@@ -38,7 +38,7 @@ gives '# a,b\n\n\\N\n\\\\.\n\357\273\277x\n\\.\n' \
 gives '1|a\\|b\n' '{"n":1,"t":"a|b"}' '' "$pg --separator |"
 gives 't\t\\\\x00ff\nf\t\\\\x\n' '{"b":true,"x":{"$bytes":"00ff"}}{"b":false,"x":{"$bytes":""}}' '' \
     '--escape postgres --fields b:bool,x:bytes'
-gives '1\tt\n2\tf\n' '{"n":1,"t":true}{"n":2,"t":false}' 'read as booleans; --type' "$pg"
+gives '1\tt\n2\tf\n' '{"n":1,"t":true}{"n":2,"t":false}' '' "$pg"
 gives '' '{"n":1,"t":"t"}{"n":2,"t":"f"}' '' "$pg --type t:text"
 gives '1\tf\n2\tm\n' '{"n":1,"t":"f"}{"n":2,"t":"m"}' 'is text because' "$pg"
 gives 'a;b\nx;y\n' '{"a;b":"x;y"}' 'see --separator' '--escape postgres'

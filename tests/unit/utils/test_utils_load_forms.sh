@@ -277,7 +277,7 @@ asks '' '{"a":1234.0,"b":"x"}' '--decimal comma'
 
 # ---- tables in JSON
 rows='[{"item":"tea","n":1},{"item":"rice","n":2}]'
-gives '[{"item":"tea","n":1}][]\n[{"item":"rice","n":2}]\n' "$two" 'another array'
+gives '[{"item":"tea","n":1}][]\n[{"item":"rice","n":2}]\n' "$two" ''
 asks '{"meta":{"total":2},"data":{"items":'"$rows"'},"next":null}' "$two" "--member 'data.items'"
 asks '{"schema":{"fields":[{"name":"item"},{"name":"n"},{"name":"pad"}]},"data":'"$rows}" "$two" "--member 'data'"
 gives '{"item":{"0":"tea","1":"rice"},"n":{"0":1,"1":2}}' "$two" ''

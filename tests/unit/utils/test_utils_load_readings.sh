@@ -101,6 +101,12 @@ clean '151 {"id":7,"1":"x","2":"y"}'
 echo '[["Ann","NA"],["Bob",3]]' >f
 clean '2 {"column1":"Bob","column2":3}'
 
+# ---- the suffix of a repeated name makes no word of a value
+printf '1.0e+00,1.0e+00\n2.5,3.5\n' >f
+advises - '2 {"column1":2.5,"column2":3.5}'
+printf 'true,true\nfalse,false\n' >f
+advises - '2 {"column1":false,"column2":false}'
+
 # ---- a second header
 printf 'size,weight\ncm,kg\n1,2\n3,4\n' >f
 run 1 record load none c f --dry-run
@@ -113,6 +119,22 @@ printf 'item,weight\n,kg\ntea,2\nrice,4\n' >f
 run 1 record load none c f --dry-run
 printf 'item,weight\noil,NA\ntea,2\nrice,4\n' >f
 run 0 record load none c f --dry-run
+printf 'month,travel,,total\n,air,rail,\nmay,$1,$2,$3\n' >f
+run 1 record load none c f --dry-run
+says err.txt 'line 2 may be a second header'
+printf ',,town\nx,y,Oslo\n' >f
+clean '1 {"column1":"x","column2":"y","town":"Oslo"}'
+
+# ---- the header of another table with as many columns
+{ echo item,price,stock; rows 150 'tea,2,5\n'; echo town,people,area; rows 150 'Oslo,7,4\n'; } >f
+run 1 record load none c f --dry-run
+says err.txt 'line 152 may be the header of another table'
+[ "$(summary '--skip 0')" = '301 {"item":"Oslo","price":"7","stock":"4"}' ] ||
+    fault "another table: $(cat notes.txt)"
+for row in oil,sold,sold oil,NA,- oil,free,3; do
+    printf 'item,price,stock\ntea,2,5\n%s\nrice,1,1\n' "$row" >f
+    run 0 record load none c f --dry-run
+done
 
 # ---- a cell too many in every row
 printf '2,desk,1,250,\n3,sofa,2,300,\n' >f
@@ -141,7 +163,7 @@ printf 'n kind "s"\n1 x "a, b"\n' >f
 
 # ---- no option makes one table of several, or repairs a row
 for text in 'a,b,c\n1,2,3\na,b\n4,5\n' 'a,b\n1,2\na,b,c\n3,4,5\n' 'a,b,c\n1,2,3\n\nx,y\n4,5\n' \
-    'a,b,c\n1,2,x\n3,y\n'; do
+    'a,b,c\n1,2,x\n3,y\n' 'a,b,c\n1,y\n3,4,x\n5,6,x\n' 'a,b,c\n1,"x,"y, z",w\n2,"u,"v",w,x\n'; do
     printf "$text" >f
     advises
     says err.txt split
@@ -164,6 +186,27 @@ printf 'n,x\n2,"1,234.5"\n' >two.csv
 run 1 record load none c one.csv two.csv --dry-run
 says err.txt '--decimal point'
 run 0 record load none c one.csv two.csv --dry-run --decimal point
+
+# ---- the decimal mark of another column
+printf 'price\tcount\n1.234,5\t12.000\n0,5\t7\n0,5\t1.000\n' >f
+[ "$(summary '')" = '3 {"price":"0,5","count":"1.000"}' ] || fault "1.000: $(summary '')"
+[ "$(summary '--decimal comma')" = '3 {"price":0.5,"count":1000}' ] || fault "$(cat notes.txt)"
+sed 's/7/8/' f >g
+run 0 record load marks c f g
+run 0 record dump marks c --limit 1
+says out.txt '"count":"12.000"'
+
+# ---- a word in a table's column of dates or numbers, and numbers in a column of texts
+run 0 sql words --create 'CREATE TABLE c(day DATE, price DECIMAL)'
+printf 'day,price\n2024-01-31,4\n1/2/24,$4\n' >f
+run 0 record load words c f
+says err.txt "'day' is declared for dates, but \"1/2/24\" in line 3 stays text"
+says err.txt "'price' is declared for numbers, but \"\$4\" in line 3 stays text"
+printf 'code\nA1\n' >f
+printf 'code\n12\n' >g
+run 0 record load words d f
+run 0 record load words d g
+! grep '^note' err.txt || fault 'digits in a column of texts get a note'
 
 # ---- printed doubles are clean, and other long decimals are not rounded
 printf 'x\n2.0\n3.8080000000000003\n0.30000000000000004\n1.5e+300\n5.684341886080802e-14\n' >f

@@ -52,6 +52,22 @@ refuses '{\n "n": 1\n}\n{\n "n": 2 2,\n "a": [\n{"n":9}]\n}\n{\n "n": 3\n}\n' '1
 refuses '{"d":[{"n":1},{"n":"two"},{"n":3},{"n":"four"}]}' '1 3' '1 1' \
     's/""two""}/2}/; s/""four""}/4}/' '1 3 2 4' --member d --type n:int
 
+# The list keeps the header, width, separator and padding of its file, whatever its own rows suggest.
+refuses 'n,2020\nx,y\nz,w,q\n' x 3 's/,q//' 'x z' --skip 0
+refuses 'n,a\nx,1\nn,,q\n' x 3 's/,q//' 'x n'
+refuses 'Our report\n\nn,a\n1,x\n2,y,z\n3,x\n' '1 3' 5 's/,z//' '1 3 2'
+refuses '1;a\n2;b,c;z\n3;c\n' '1 3' 2 's/;z//' '1 3 2' --fields n,a
+refuses '1,a\n2, b,z\n3,c\n' '1 3' 2 's/,z//' '1 3 2' --fields n,a
+values a 'a c  b'
+rm -rf db r.csv
+printf '1,a\n2, b,z\n3,c\n' >f
+run 0 record load db t f --no-header --rejects r.csv
+fails record load db t r.csv --no-header
+says err.txt 'the row has 3 cells'
+sed -i 's/,z//' r.csv
+run 0 record load db t r.csv --no-header
+values column2 'a c  b'
+
 # A string as "$id" makes that an ordinary field, and is no bad row.
 printf '{"$id":"1","n":1}\n{"$id":"2","n":2}\n' >ids.jsonl
 run 0 record load db ids ids.jsonl --rejects none.csv
