@@ -127,12 +127,12 @@ says err.txt 'from an unfinished load'
 sed -i 's/4,4/4/; s/5,5/5/' g.csv
 run 0 record load db t g.csv --rejects new.csv
 prints out.txt 3
-[ ! -e new.csv ] && [ ! -e new.csv.part ] || fault 'an empty list exists'
+if [ -e new.csv ] || [ -e new.csv.part ]; then fault 'an empty list exists'; fi
 
 printf 'a,n\nf,7,7\ng,8\n' >h.csv
 run 0 record load db t h.csv --rejects dry.csv --dry-run
 says err.txt 'rows that cannot be read: 1'
-[ ! -e dry.csv ] && [ ! -e dry.csv.part ] || fault 'a dry run has written a list'
+if [ -e dry.csv ] || [ -e dry.csv.part ]; then fault 'a dry run has written a list'; fi
 
 # A row that cannot be listed is not passed.
 cc -D_GNU_SOURCE -shared -fPIC -o killer.so "$KILN_SRC/tests/cluster/preload/rejects_killer.c" || exit 1
