@@ -214,7 +214,7 @@ class Client:
         with opened(data) as reader:
             return self._handle.call(send, self, container, reader)
 
-    def load_files(self, container: str, paths: Paths, *,
+    def load_files(self, /, container: str, paths: Paths, *,
                    progress: Callable[[LoadProgress], object] | None = None,
                    **options: LoadOption) -> Loaded:
         """Load files, folders or patterns as `kiln record load` does, with its options.

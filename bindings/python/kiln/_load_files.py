@@ -51,9 +51,10 @@ def load_files(native: ct.c_void_p, call: c.kiln_client_call, container: bytes, 
     files.words, files.word_count = ct.addressof(array), len(words)
     callbacks = Callbacks()
     if progress is not None:
+        report = progress  # not None, also inside the lambda
         files.progress = callbacks.wrap(
             c.kiln_client_files_progress,
-            lambda storing, *numbers: progress(LoadProgress(bool(storing), *numbers)))
+            lambda storing, *numbers: report(LoadProgress(bool(storing), *numbers)))
     os.environ.setdefault("KILN_WHEEL_PYTHON", sys.executable)  # its pyarrow reads Parquet
     interrupts.start()
     status = lib.kiln_client_load_files(native, ct.byref(call), ct.byref(files))
