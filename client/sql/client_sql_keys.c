@@ -225,6 +225,11 @@ block_reserve(struct client_workspace *workspace, struct numbering numbering,
             break;
     }
 out:
+    if (rc == FTK_TIMEOUT && workspace->reading.call->is_unserved)
+        rc = FTK_FAIL(FTK_TIMEOUT,
+                      "cannot generate a key for table %.64s, because a partition was not served "
+                      "in time; check the cluster with kiln cluster status",
+                      numbering.container->name);
     return rc;
 }
 

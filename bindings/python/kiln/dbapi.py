@@ -205,7 +205,7 @@ class Connection(sqlite3.Connection):
             raise failure(error.status, f"unable to open database file: {error}{hint}",
                           sqlite3.SQLITE_CANTOPEN) from None
         except _library.Error as error:
-            raise translated(error) from None
+            raise translated(error, remote=kind == "address") from None
         self._forks, self._thread = _forks, accelerator.thread_serial()
 
     def _current(self, *, in_any_thread: bool = False) -> LocalSession | RemoteSession:

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The errors of a cluster name their cause, and not a step that came before it."""
 import contextlib
+import functools
 import signal
 import sqlite3
 import subprocess
+from unittest import mock
 
 import kiln
 import kiln.dbapi
@@ -26,6 +28,20 @@ class Causes(Nodes):
                 kiln.Batch().operation("INDEX", "t", "i", "a"))
         self.assertRegex(str(caught.exception), "not finished the schema change of database bank")
         self.assertNotIn("MOVED", str(caught.exception))
+
+    def test_a_stopped_cluster_is_named_and_not_locked(self):
+        self.client.create(partitions=2, copies=3)
+        self.client.sql("CREATE TABLE t(id INTEGER PRIMARY KEY)")
+        self.client.sql("INSERT INTO t VALUES (1), (2)")
+        self.client.sql("SELECT * FROM t")
+        for node in self.nodes.values():
+            node.kill()
+            node.wait()
+        self.assertRaisesRegex(kiln.TimedOutError, "served", self.client.options(timeout=1).sql,
+                               "INSERT INTO t DEFAULT VALUES")
+        with mock.patch("kiln._dbapi_remote.connect", functools.partial(kiln.connect, timeout=1)):
+            self.assertRaisesRegex(sqlite3.OperationalError, "^no node served", kiln.dbapi.connect,
+                                   self.url)
 
     def test_a_database_that_is_created_again_is_no_earlier_release(self):
         for before, after in (0, 2), (2, 0):
