@@ -181,6 +181,11 @@ bool sql_direct_write_applies(const struct sql_write *write);
 bool sql_direct_write_run(struct sql_write *write, kiln_status *rc_out);
 bool sql_direct_return(struct sql_write *write, const kiln_record *record, kiln_status *rc_out);
 
+/* Around a query, these compute all its rows before the first is returned.  Without the OFFSET,
+ * SQLite 3.38 ignores MATERIALIZED. */
+#define SQL_COPY_BEGIN "WITH kiln$rows AS MATERIALIZED (SELECT * FROM ("
+#define SQL_COPY_END ") LIMIT -1 OFFSET 0) SELECT * FROM kiln$rows "
+
 #define SQL_CLEAR_FUNCTION "kiln$clear"
 kiln_status sql_clear_register(kiln_sql *sql);
 

@@ -49,6 +49,15 @@ must_stay_bare(kiln_sql *sql, const struct sql_source *source)
                                          NULL, NULL, NULL) != SQLITE_OK;
 }
 
+/* SQLite would ignore the LIMIT, and change every row that has a match. */
+static bool
+is_limited_join(const struct sql_node *update)
+{
+    if (update->kind != TREE_UPDATE || sql_node_child(update, TREE_FROM) == NULL)
+        return false;
+    return update->last->kind == TREE_LIMIT || update->last->kind == TREE_ORDER;
+}
+
 static kiln_status
 source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
@@ -63,6 +72,10 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return KILN_OK;
     if (source->schema.size == 0 && sql_name_is_native(sql, name))
         return KILN_OK;
+    if (is_limited_join(source->node->parent))
+        return sql_fail(sql, KILN_INVALID,
+                        "an UPDATE with FROM cannot have a LIMIT or an ORDER BY; "
+                        "select the keys in a subquery");
     if (source->schema.size == 0 && sql->has_attached && !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));

@@ -13,6 +13,7 @@
 #include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_temp_objects.h"
+#include "sql/sql_write_internal.h"
 
 enum action {
     CREATE_TABLE,
@@ -33,6 +34,7 @@ struct ddl {
     enum action action;
     enum sql_object_type type;   /* of an object: a view or a trigger */
     bool conditional;            /* IF EXISTS or IF NOT EXISTS */
+    bool table_has_schema;       /* the name after ON */
     bool foreign;                /* it names TEMP, or a schema other than main */
     struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
     const char *name_end;
@@ -75,7 +77,8 @@ head_read(struct ddl *ddl)
         while (at.kind != SQL_END && !sql_token_is(at, "ON"))
             at = sql_token_after(at);
         at = sql_token_after(at);
-        if (sql_token_is(sql_token_after(at), "."))
+        ddl->table_has_schema = sql_token_is(sql_token_after(at), ".");
+        if (ddl->table_has_schema)
             at = sql_token_after(sql_token_after(at));
     }
     (void)sql_token_name(at, ddl->table);
@@ -307,8 +310,7 @@ static char *
 copy_text(const char *table, const char *query)
 {
     return sqlite3_mprintf(sql_mentions(query, "last_insert_rowid")
-                               ? "INSERT INTO main.\"%w\" WITH kiln$rows AS MATERIALIZED (%s) "
-                                 "SELECT * FROM kiln$rows"
+                               ? "INSERT INTO main.\"%w\" " SQL_COPY_BEGIN "%s" SQL_COPY_END
                                : "INSERT INTO main.\"%w\" %s",
                            table, query);
 }
@@ -351,8 +353,10 @@ table_create_as(const struct ddl *ddl)
         struct sql_column *column;
         SQL_TRY(sql_column_add(&table, &column));
         SQL_TRY(sql_copy(sql, sqlite3_column_name(select, i), &column->name));
-        SQL_TRY(type_copy(sql, sqlite3_column_decltype(select, i),
-                          types != NULL ? sqlite3_column_decltype(types, i) : NULL,
+        const char *affinity = types != NULL ? sqlite3_column_decltype(types, i) : NULL;
+        if (types != NULL && affinity == NULL)
+            affinity = "";
+        SQL_TRY(type_copy(sql, sqlite3_column_decltype(select, i), affinity,
                           sql_tracer_has_compound(&tracer) ? &set : NULL, column));
         column->type = KILN_ANY;
         if (is_traced && column->declared[0] == '\0')
@@ -637,6 +641,20 @@ is_native(const struct ddl *ddl)
     return found;
 }
 
+/* Is it a temporary trigger on a table of kiln?  SQLite would take an attached one instead. */
+static bool
+triggers_own_table(const struct ddl *ddl)
+{
+    const bool is_temporary = ddl->schema[0] == '\0' || sqlite3_stricmp(ddl->schema, "temp") == 0;
+
+    if (ddl->action != CREATE_OBJECT || ddl->type != SQL_TRIGGER)
+        return false;
+    if (!is_temporary || ddl->table_has_schema)
+        return false;
+    return sql_table_find(ddl->sql, ddl->table) != NULL &&
+           !sql_name_is_native(ddl->sql, ddl->table);
+}
+
 /* SQLite would find a kiln table in any schema, and refuse to drop it. */
 static kiln_status
 native_run(const struct ddl *ddl)
@@ -645,6 +663,8 @@ native_run(const struct ddl *ddl)
     sqlite3_stmt *statement = NULL;
     kiln_status rc;
 
+    if (triggers_own_table(ddl))
+        return sql_fail(sql, KILN_INVALID, "cannot create triggers on virtual tables");
     sql->has_native_names = sql->has_temp_names = true;
     /* A compiled write must find its table again if that gets hidden, or appears again. */
     if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)

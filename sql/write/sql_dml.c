@@ -484,10 +484,9 @@ rows_append(const struct source *source, struct sql_span span, sqlite3_str *text
         sqlite3_str_append(text, span.text, (int)(span.end - span.text));
         return;
     }
-    sqlite3_str_appendf(text, "%.*s WITH kiln$rows AS MATERIALIZED (", (int)(rows.text - span.text),
-                        span.text);
+    sqlite3_str_appendf(text, "%.*s " SQL_COPY_BEGIN, (int)(rows.text - span.text), span.text);
     sql_span_append(text, rows);
-    sqlite3_str_appendall(text, ") SELECT * FROM kiln$rows ");
+    sqlite3_str_appendall(text, SQL_COPY_END);
 }
 
 /*
