@@ -11,7 +11,7 @@ use crate::convert::sized;
 use crate::error::{check, Error, Result};
 use crate::sys::{self, kiln_slice, kiln_status};
 use crate::{Collection, KeyRange, Transaction, Value, KEY_MAX};
-use std::{fmt, iter::FusedIterator, ptr, rc::Rc};
+use std::{fmt, iter::FusedIterator, mem, ptr, rc::Rc};
 
 /// Each cursor pins a page, and items can keep it open. Beyond so many, a transaction's ranges copy.
 const LENDING_CURSORS_MAX: usize = 16;
@@ -63,6 +63,15 @@ enum State {
     Finished,
 }
 
+/// Where a step has left its result.
+enum Found {
+    /// It is the cursor's item.
+    Item,
+    /// It is in `Range::copies`.
+    Copies,
+    End,
+}
+
 type Entry<'t> = (Value<'t>, Value<'t>);
 
 /// An iterator over the keys and values of a range, in key order. `rev` gives the other direction.
@@ -80,6 +89,7 @@ pub struct Range<'t> {
     /// The cursor's item.
     key: kiln_slice,
     value: kiln_slice,
+    copies: (Box<[u8]>, Box<[u8]>),
 }
 
 impl Transaction {
@@ -100,6 +110,7 @@ impl Transaction {
             has_values: true,
             key: kiln_slice::NULL,
             value: kiln_slice::NULL,
+            copies: Default::default(),
         })
     }
 
@@ -150,15 +161,26 @@ impl Transaction {
 }
 
 impl<'t> Range<'t> {
+    /// The calls that are not inlined return no `Value`. Otherwise each entry would pass through
+    /// memory, which slows a scan by a third.
     #[inline(always)]
     fn step(&mut self, direction: Direction) -> Option<Result<Entry<'t>>> {
         let is_usual = self.state == State::Lending(direction) && !self.is_shared();
-        if !is_usual {
-            return self.step_slowly(direction);
-        }
-        match self.advance(direction) {
-            sys::KILN_OK => Some(Ok(self.lend())),
-            status => self.conclude(status),
+        let found = match is_usual {
+            true => match self.advance(direction) {
+                sys::KILN_OK => return Some(Ok(self.lend())),
+                status => self.conclude(status),
+            },
+            false => self.step_slowly(direction),
+        };
+        match found {
+            Ok(Found::Item) => Some(Ok(self.lend())),
+            Ok(Found::Copies) => {
+                let (key, value) = mem::take(&mut self.copies);
+                Some(Ok((Value::copy(key), Value::copy(value))))
+            }
+            Ok(Found::End) => None,
+            Err(error) => Some(Err(error)),
         }
     }
 
@@ -202,15 +224,15 @@ impl<'t> Range<'t> {
     }
 
     #[inline(never)]
-    fn step_slowly(&mut self, direction: Direction) -> Option<Result<Entry<'t>>> {
+    fn step_slowly(&mut self, direction: Direction) -> Result<Found> {
         match self.state {
-            State::Finished => return None,
+            State::Finished => return Ok(Found::End),
             State::Unplaced => {}
             State::Copying(previous) if previous == direction => {}
             State::Lending(previous) | State::Copying(previous) => {
                 if let Err(error) = self.reopen(previous) {
                     self.state = State::Finished;
-                    return Some(Err(error));
+                    return Err(error);
                 }
             }
         }
@@ -235,41 +257,40 @@ impl<'t> Range<'t> {
         Ok(())
     }
 
-    /// Returns the result of a move.
+    /// Takes the status of a move.
     #[inline(never)]
-    fn conclude(&mut self, status: kiln_status) -> Option<Result<Entry<'t>>> {
-        let result = match status {
-            sys::KILN_OK if self.may_lend => Some(Ok(self.lend())),
-            // SAFETY: they are the cursor's item, or empty.
-            sys::KILN_OK => Some(Ok(unsafe {
-                (
-                    Value::copy(self.key.bytes()),
-                    Value::copy(self.value.bytes()),
-                )
-            })),
-            sys::KILN_TOOBIG => Some(self.copy_huge()),
-            sys::KILN_NOTFOUND => None,
-            _ => Some(Err(Error::last(status))),
+    fn conclude(&mut self, status: kiln_status) -> Result<Found> {
+        let found = match status {
+            sys::KILN_OK if self.may_lend => Ok(Found::Item),
+            sys::KILN_OK => {
+                // SAFETY: they are the cursor's item, or empty.
+                self.copies = unsafe { (self.key.bytes().into(), self.value.bytes().into()) };
+                Ok(Found::Copies)
+            }
+            sys::KILN_TOOBIG => self.copy_huge().map(|()| Found::Copies),
+            sys::KILN_NOTFOUND => Ok(Found::End),
+            _ => Err(Error::last(status)),
         };
-        if !matches!(result, Some(Ok(_))) {
+        if matches!(found, Ok(Found::End) | Err(_)) {
             self.state = State::Finished;
         }
-        result
+        found
     }
 
     /// Copies an item whose value is too large for kiln to lend.
-    fn copy_huge(&mut self) -> Result<Entry<'t>> {
+    fn copy_huge(&mut self) -> Result<()> {
         // SAFETY: no value refers to the item, and the key is copied at once.
-        let key = unsafe {
+        let key: Box<[u8]> = unsafe {
             check(sys::kiln_cursor_item(
                 self.cursor.raw,
                 &mut self.key,
                 ptr::null_mut(),
             ))?;
-            Value::copy(self.key.bytes())
+            self.key.bytes().into()
         };
         let value = self.cursor.txn.read_all(self.coll, &key)?;
-        Ok((key, Value::copy(value)))
+        self.copies = (key, value.into());
+        Ok(())
     }
 }
 

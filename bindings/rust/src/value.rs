@@ -33,6 +33,7 @@ enum Owner<'t> {
 }
 
 impl<'t> Value<'t> {
+    #[inline]
     pub(crate) fn copy(bytes: impl Into<Box<[u8]>>) -> Self {
         Value {
             bytes: Box::leak(bytes.into()).into(),
