@@ -166,7 +166,7 @@ arrived(kiln_cursor *cursor)
     cursor->positioned = true;
     cursor->deleted = false;
     cursor->sought = false;
-    cursor->plain = !cursor->txn->write && !cursor->has_low && !cursor->has_high;
+    cursor->plain = !cursor->txn->write && !cursor->has_high;
     cursor->keyed = cursor->txn->write;
     if (cursor->keyed)
         cursor->key_size = node_key(leaf_node(cursor), *leaf_pos(cursor), cursor->key);
@@ -407,6 +407,12 @@ stop_outside_bounds(kiln_cursor *cursor)
     return FTK_OK;
 }
 
+static bool
+is_leaf_below_high(const kiln_cursor *cursor)
+{
+    return node_compare(cursor->leaf, cursor->leaf_count - 1, cursor->high, cursor->high_size) < 0;
+}
+
 FTK_INLINE ftk_status
 check_bounds(kiln_cursor *cursor, ftk_status rc)
 {
@@ -608,9 +614,12 @@ next_slow(kiln_cursor *cursor)
     else
         rc = normalize(cursor, true);
     rc = step_end(cursor, true, rc);
-    if (rc == FTK_OK)
-        cursor_look_ahead(cursor, *leaf_pos(cursor));
-    return rc;
+    if (rc != FTK_OK)
+        return rc;
+    if (cursor->has_high && cursor->scanning && *leaf_pos(cursor) == 0)
+        cursor->plain = is_leaf_below_high(cursor);
+    cursor_look_ahead(cursor, *leaf_pos(cursor));
+    return FTK_OK;
 }
 
 ftk_status
@@ -630,10 +639,11 @@ cursor_next_leaf(kiln_cursor *cursor)
 ftk_status
 cursor_prev(kiln_cursor *cursor)
 {
+    const bool is_unbounded = cursor->plain && !cursor->has_low;
     bool at;
     ftk_status rc;
 
-    if (FTK_LIKELY(cursor->plain && *leaf_pos(cursor) > 0 && cursor->held_first == 0)) {
+    if (FTK_LIKELY(is_unbounded && *leaf_pos(cursor) > 0 && cursor->held_first == 0)) {
         --*leaf_pos(cursor);
         return FTK_OK;
     }
@@ -820,6 +830,7 @@ ftk_status
 cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries, cursor_value_copy *copy)
 {
     bool positioned = cursor->positioned, deleted = cursor->deleted;
+    const bool copies_leaves = forward && copy == NULL;
     bool here = entries->flags & KILN_ENTRIES_HERE;
     uint8_t start[NODE_KEY_BUFFER];
     uint32_t start_size = cursor->key_size;
@@ -836,6 +847,8 @@ cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries, cursor_val
         if (rc == FTK_OK)
             rc = FTK_LIKELY(copy == NULL) ? item_copy(cursor, entries)
                                           : item_copy_with(cursor, entries, copy);
+        if (rc == FTK_OK && copies_leaves && cursor->plain && cursor->held_first == 0)
+            cursor_leaf_copy(cursor, entries);
     }
     if (rc == FTK_OK)
         return FTK_OK;

@@ -40,7 +40,7 @@ struct kiln_cursor {
     uint32_t flags;
     bool positioned;
     bool keyed;    /* invariant 2 */
-    bool plain;    /* positioned, in a read transaction, no bounds: the short ways are open */
+    bool plain;    /* positioned, in a reader, with a leaf below `high`: next checks nothing */
     bool sought;   /* by a seek, and not moved since */
     bool deleted;  /* the item was deleted: key is its key, next gives the following one */
     bool renewed;  /* its transaction was, or has ended: a look at both before it moves */

@@ -49,4 +49,8 @@ cursor_next_in_leaf(kiln_cursor *cursor)
     return true;
 }
 
+/* Step through the rest of the leaf, and append each item to `entries`.  It stops before the first
+ * that is large or does not fit.  The cursor must be `plain`, and hold no large value. */
+void cursor_leaf_copy(kiln_cursor *cursor, kiln_entries *entries);
+
 #endif

@@ -625,8 +625,106 @@ behind_a_renewal_a_failed_step_keeps_the_place_and_a_failed_seek_does_not(void)
     }
 }
 
+/* ---- ranges of a reader, which checks its upper bound once for each leaf --------------------- */
+
+enum { RANGE_KEYS = 400, RANGE_VALUE_BYTES_MAX = 3000 };
+
+static size_t
+range_value_size(uint32_t index)
+{
+    if (index % 97 == 50)
+        return RANGE_VALUE_BYTES_MAX; /* it is large */
+    return index % 3 == 0 ? 0 : 100;
+}
+
+static void
+begin_range_reader(void)
+{
+    uint8_t key[4], value[RANGE_VALUE_BYTES_MAX];
+
+    begin("");
+    for (uint32_t index = 0; index < RANGE_KEYS; index++) {
+        ftk_put_be32(key, index);
+        memset(value, (uint8_t)index, sizeof(value));
+        OK(kiln_put(txn, coll, key, sizeof(key), value, range_value_size(index), 0));
+    }
+    kiln_cursor_close(cursor);
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_cursor_open(txn, coll, KILN_CURSOR_SCAN, &cursor));
+}
+
+static void
+range_set(uint32_t low, uint32_t high)
+{
+    uint8_t keys[2][4];
+
+    ftk_put_be32(keys[0], low);
+    ftk_put_be32(keys[1], high);
+    OK(kiln_cursor_bounds(cursor, (kiln_slice){keys[0], 4},
+                          (kiln_slice){high < RANGE_KEYS ? keys[1] : NULL, 4}));
+}
+
+static uint32_t
+steps_count(kiln_status (*step)(kiln_cursor *))
+{
+    uint32_t count = 0;
+
+    while (step(cursor) == KILN_OK)
+        count++;
+    return count;
+}
+
+static void
+steps_of_a_reader_stop_at_a_bound_anywhere_in_a_leaf(void)
+{
+    begin_range_reader();
+    for (uint32_t bound = 2; bound < RANGE_KEYS; bound++) {
+        range_set(0, bound);
+        CHECK_EQ(steps_count(kiln_cursor_next), bound);
+        range_set(bound, RANGE_KEYS);
+        CHECK_EQ(steps_count(kiln_cursor_next), RANGE_KEYS - bound);
+        CHECK_EQ(steps_count(kiln_cursor_prev), RANGE_KEYS - bound);
+    }
+    end();
+}
+
+/* Check the batches from `index` on, and return the index after them. */
+static uint32_t
+batches_check(uint32_t index, size_t bytes_capacity, uint32_t flags)
+{
+    uint8_t bytes[2 * RANGE_VALUE_BYTES_MAX];
+    size_t offsets[2 * 50 + 1];
+    kiln_entries entries = {sizeof(entries), flags, bytes, bytes_capacity, offsets, 50, 0, 0};
+
+    memset(bytes, 0xee, sizeof(bytes));
+    while (kiln_cursor_next_many(cursor, &entries) == KILN_OK) {
+        CHECK_EQ(bytes[bytes_capacity], 0xee);
+        for (const size_t *at = offsets; at < offsets + 2 * entries.count; at += 2, index++) {
+            CHECK(at[1] - at[0] == 4 && ftk_get_be32(bytes + at[0]) == index);
+            CHECK_EQ(at[2] - at[1], flags == KILN_ENTRIES_KEYS ? 0 : range_value_size(index));
+            CHECK(at[2] == at[1] || bytes[at[2] - 1] == (uint8_t)index);
+        }
+    }
+    return index;
+}
+
+static void
+batches_of_a_reader_stay_within_their_bounds_and_their_buffer(void)
+{
+    begin_range_reader();
+    for (uint32_t high = 2; high <= RANGE_KEYS; high++) {
+        range_set(high / 7, high);
+        CHECK_EQ(batches_check(high / 7, 4 + RANGE_VALUE_BYTES_MAX + high, 0), high);
+        CHECK_EQ(batches_check(high / 7, 4 + high % 64, KILN_ENTRIES_KEYS), high);
+    }
+    end();
+}
+
 TEST_MAIN("engine_cursor", TEST(moves_past_an_end_unposition_and_come_back_from_the_other),
           TEST(seeks_find_the_nearest_key_on_their_side), TEST(bounds_hold_for_every_move),
+          TEST(steps_of_a_reader_stop_at_a_bound_anywhere_in_a_leaf),
+          TEST(batches_of_a_reader_stay_within_their_bounds_and_their_buffer),
           TEST(a_bound_without_data_is_open_whatever_its_size),
           TEST(prefix_walks_its_keys_alone_up_to_ff), TEST(cursor_finds_its_place_after_changes),
           TEST(an_item_that_another_call_deleted_is_gone_until_the_cursor_moves),
