@@ -204,8 +204,7 @@ sql_reindex_or_analyze(kiln_sql *sql, const char *text)
     at = in_main ? sql_token_after(sql_token_after(at)) : at;
     if (sql_token_is(verb, "ANALYZE"))
         return analyze(sql, text, at, in_main);
-    if (sql_token_name(at, name) && sql_token_after(at).kind == SQL_END &&
-        (in_main || !sql_name_is_native(sql, name))) {
+    if (sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
         SQL_TRY(table_find(sql, name, &table));
         if (table == NULL)
             SQL_TRY(sql_transform_find(sql, name, &transform));
