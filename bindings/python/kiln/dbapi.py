@@ -101,10 +101,12 @@ def _target(database: Any, uri: bool) -> _Target:
     mode, cache = options.pop("mode", "rwc"), options.pop("cache", "private")
     if (transactions := options.pop("transactions", None)) not in (None, "concurrent"):
         raise OperationalError(f"no such kind of transactions: {transactions}; use concurrent")
+    if is_uri and options.pop("immutable", "0").lower() not in ("0", "no", "false", "off"):
+        mode = "ro"
     if options:
         raise NotSupportedError(f"the URI parameter {min(options)} is not supported; kiln has "
-                                "only mode, cache and transactions, and the keyword `secret` for "
-                                "encryption")
+                                "only mode, cache, immutable and transactions, and the keyword "
+                                "`secret` for encryption")
     if mode not in ("ro", "rw", "rwc", "rwc" if is_address else "memory"):
         raise OperationalError(f"no such access mode: {mode}")
     if is_address:

@@ -42,7 +42,8 @@ class Connection(dbapi.Connection):  # type: ignore[no-redef]
             raise TypeError("progress argument must be a callable")
         if name.lower() != "main":
             raise dbapi.NotSupportedError(f"backup() copies only the database main, not {name}")
-        _sqlite3_backup.backup(self._local("backup()"), target._local("backup()"))
+        _sqlite3_backup.backup(self._local("backup()"),
+                               target._local("backup()", in_any_thread=True))
         if progress is not None:
             progress(sqlite3.SQLITE_DONE, 0, 1)  # no step remains of one
 

@@ -377,6 +377,23 @@ class OrdinaryCalls(unittest.TestCase):
                           module.SQLITE_DBCONFIG_ENABLE_TRIGGER, False)
         self.assertRaises(ValueError, connection.getconfig, 1001)
 
+    def test_a_backup_takes_a_target_of_another_thread(self):
+        thread = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        source, target = pair(self)[1], thread.submit(kiln.sqlite3.connect, ":memory:").result()
+        source.executescript("CREATE TABLE t AS SELECT 7")
+        source.backup(target)
+        rows = thread.submit(lambda: target.execute("SELECT * FROM t").fetchall())
+        self.assertEqual(rows.result(), [(7,)])
+        thread.submit(target.close).result()
+
+    def test_an_immutable_database_is_read_only(self):
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
+        with contextlib.closing(kiln.sqlite3.connect(f"file:{path}?immutable=0", uri=True)) as db:
+            db.execute("CREATE TABLE t AS SELECT 7")
+        with contextlib.closing(kiln.sqlite3.connect(f"file:{path}?immutable=1", uri=True)) as db:
+            self.assertEqual(db.execute("SELECT * FROM t").fetchall(), [(7,)])
+            self.assertRaises(sqlite3.OperationalError, db.execute, "DELETE FROM t")
+
     def test_only_an_empty_file_is_replaced_and_stays_private(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         for form in "{}", "file:{}?mode=rw":

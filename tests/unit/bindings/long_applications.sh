@@ -10,7 +10,7 @@ set -u
 command -v micromamba >/dev/null || { echo "NOT RUN: there is no micromamba"; exit 77; }
 [ -z "${KILN_SANITIZE:-}" ] ||
     { echo "a plain interpreter cannot load a sanitized library"; exit 77; }
-[ $# -gt 0 ] || set -- datasette diskcache beets sqlite-utils peewee sqlalchemy django
+[ $# -gt 0 ] || set -- datasette diskcache beets sqlite-utils peewee sqlalchemy django libraries
 top=$KILN_BUILD/applications package=$KILN_SRC/bindings/python results=$PWD
 own=$package/tests/applications python=$top/env/bin/python
 
@@ -71,6 +71,14 @@ sqlalchemy_run() {
     tests_run --dburi sqlite:// test_suite.py
 }
 
+# shelve stores in SQLite from Python 3.13 on.
+libraries_run() {
+    local python=$top/newer/bin/python
+    [ -x "$python" ] || HOME=${KILN_TEST_USER_HOME:-$HOME} sh "$KILN_SRC/mk/conda_install.sh" \
+        "$top/newer" python=3.13 pytest pytest-timeout aiosqlite tortoise-orm=1.1 || return
+    tests_run "$own/libraries.py"
+}
+
 application_run() (
     export KILN_TEST_SIDE=$2 KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package:$own
     export PYTHONPYCACHEPREFIX=$top/bytecode
@@ -85,6 +93,7 @@ application_run() (
     peewee) source_enter "$1" && tests_run tests/__init__.py ;;
     sqlalchemy) mkdir -p suite && cd suite && sqlalchemy_run ;;
     django) django_run ;;
+    libraries) libraries_run ;;
     *) echo "unknown application $1" ;;
     esac
 )
