@@ -127,7 +127,7 @@ scripts_give_their_results(void)
     scripts_run("schemas.txt", 70);
     scripts_run("writes.txt", 40);
     scripts_run("versions.txt", 20);
-    scripts_run("names.txt", 15);
+    scripts_run("object_names.txt", 15);
 }
 
 static kiln_sql_statement *
