@@ -181,6 +181,8 @@ sink__cluster_start(struct sink_cluster *cluster)
         return FTK_OK;
     cluster->table = partition_container_of(&cluster->to.schema, sink->target.container);
     FTK_REQUIRE(cluster->table != NULL);
+    snprintf(cluster->counted, sizeof(cluster->counted), "%s",
+             sink->sql_calls->counted(sink->table));
     if ((sink->needs & SQL_LOAD_KEY) != 0 || cluster->table->id_field == 0)
         cluster->needed_key = sink->sql_calls->key(sink->table);
     if (!sink->replaces)
@@ -267,6 +269,7 @@ records_end(struct sink_cluster *cluster, struct ftk_span changes)
 
     if (cluster->sink->stores_early) {
         FTK_TRY(queue_flush(cluster));
+        FTK_TRY(sink__counter_advance(cluster));
         return sink__schema_send(cluster);
     }
     sink__witness_key_find(cluster, changes, &witness);

@@ -114,7 +114,8 @@ struct sink_cluster {
     const struct partition_container
         *table;            /* in `to.schema`; NULL: it is none from CREATE TABLE */
     kiln_field needed_key; /* an INTEGER PRIMARY KEY that only a session can generate, or 0 */
-    bool has_path;         /* it is decided whether there is a session */
+    char counted[KILN_NAME_MAX + 1]; /* the table's column with AUTOINCREMENT, or empty */
+    bool has_path;                   /* it is decided whether there is a session */
     struct sink_session *session; /* it stores the rows of a table that needs the partitions' SQL */
     uint32_t tag;                 /* the container's id; 0: not known yet */
     struct ftk_buffer head_open, heads_ended; /* keys and values; the next commit deletes those */
@@ -129,6 +130,9 @@ ftk_status sink__cluster_pass(struct sink_cluster *cluster);
 ftk_status sink__cluster_send(struct sink_cluster *cluster); /* before the mirror commits */
 uint64_t sink__cluster_settle(struct sink_cluster *cluster, uint64_t *committed_out);
 void sink__cluster_close(struct sink_cluster *cluster);
+
+/* sink_counter.c.  Call it once the rows are stored. */
+ftk_status sink__counter_advance(struct sink_cluster *cluster);
 
 /* sink_rows.c.  The second ends the commit's records.  `witness` is the key under which the last of
  * them is noted, or empty. */

@@ -287,6 +287,16 @@ load_key(const struct sql_load *load)
 }
 
 static const char *
+load_counted(const struct sql_load *load)
+{
+    const struct sql_table *table = load->table;
+
+    if (!table->autoincrement || table->key_column < 0)
+        return "";
+    return table->columns[table->key_column].name;
+}
+
+static const char *
 load_declared(const struct sql_load *load, kiln_field field)
 {
     for (uint32_t i = 0; i < load->count; i++)
@@ -819,6 +829,7 @@ kiln_sql_load_calls(void)
                                                 .isolate = load_isolate,
                                                 .needs = load_needs,
                                                 .key = load_key,
+                                                .counted = load_counted,
                                                 .declared = load_declared,
                                                 .given = load_given,
                                                 .row = load_row,

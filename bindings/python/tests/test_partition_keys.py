@@ -140,3 +140,18 @@ class PartitionKeys(OneNode):
                            "DELETE FROM t; COMMIT; ALTER TABLE t RENAME TO u")
         self.assertGreater(self.connect().execute("INSERT INTO u(n) VALUES (0)").lastrowid, 501)
         self.assertGreater(self.client.add("u", {"n": 1}), 0)
+
+    def test_autoincrement_passes_the_keys_of_a_load(self):
+        db = self.connect()
+        for extra in "", "CONSTRAINT partition_key":
+            db.executescript('CREATE TABLE "t""t"("the id" INTEGER PRIMARY KEY AUTOINCREMENT, '
+                             f'n INTEGER {extra}); INSERT INTO "t""t"(n) VALUES (0)')
+            for number, text in enumerate(["the id,n\n9000,1\n-5,2\n", "n\n1\n2\n3\n"]):
+                with open(path := f"{len(extra)}-{number}.csv", "w") as file:
+                    file.write(text)
+                self.client.load_files('t"t', path)
+                (highest,), = db.execute('SELECT max("the id") FROM "t""t"')
+                db.execute('DELETE FROM "t""t"')
+                key = db.execute('INSERT INTO "t""t"(n) VALUES (0)').lastrowid
+                self.assertGreater(key, highest)
+            db.execute('DROP TABLE "t""t"')
