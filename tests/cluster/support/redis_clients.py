@@ -111,7 +111,7 @@ client getredir;client tracking off;command count x;command foo;command docs foo
 command getkeys get;command getkeys get a b;command getkeys mset a b c d;command getkeys foo a
 command getkeys ping a;command getkeys object encoding a;command getkeys rename a b;command list x
 command getkeys watch a b;command list filterby a b;command list filterby pattern msetn?
-command info get;command info echo select readonly client|id;hello 3;command info get echo
+command info get;command info echo select readwrite client|id;hello 3;command info get echo
 config;config get;config set a;config set a b;config set a b c;config set databases 3;config foo
 config resetstat;config get save;config get nothing;hello 3;config get maxmemory;info cluster
 cluster;cluster foo;cluster keyslot;cluster keyslot a{b}c;cluster keyslot "";cluster replicas x

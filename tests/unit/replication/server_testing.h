@@ -123,6 +123,13 @@ node_has_older_member(const struct node *node)
     return false;
 }
 
+uint32_t
+node_unreachable_members(struct node *node)
+{
+    (void)node;
+    return 0;
+}
+
 ftk_status
 node_users_set(struct node *node, struct ftk_span users)
 {

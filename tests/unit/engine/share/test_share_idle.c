@@ -273,9 +273,8 @@ keys_read(kiln_db *db, uint64_t count)
     kiln_txn_abort(txn);
 }
 
-/* The reader is the owner's own process, and then a guest. */
 static void
-an_owner_with_layers_is_idle_until_reads_pay_for_settling(void)
+settling_check(bool guest_reads)
 {
     enum { COUNT = 500 };
     kiln_db *owner, *guest;
@@ -285,23 +284,29 @@ an_owner_with_layers_is_idle_until_reads_pay_for_settling(void)
     owner = open_owner();
     guest = open_guest(0);
     MUST(store_try(owner, 0, 1, 8, KILN_LAZY));
-    for (int remote = 0; remote < 2; remote++) {
-        kiln_txn *txn = begin(owner, KILN_WRITE);
+    kiln_txn *txn = begin(owner, KILN_WRITE);
 
-        MUST(put_try(txn, 0, 1, 8));
-        INSIST(txn->db == owner_db(owner) && txn_tree(txn, pairs(txn), &tree) == FTK_OK);
-        INSIST(layers_start(txn, tree, 1 << 20) == FTK_OK);
-        for (uint64_t key = COUNT + remote * COUNT; key-- > (uint64_t)remote * COUNT;)
-            MUST(put_try(txn, key, key + 1, 8));
-        MUST(kiln_txn_commit(txn));
-        MUST(kiln_checkpoint(owner));
-        EVENTUALLY(!is_owner(owner));
-        CHECK(atomic_load(&owner_db(owner)->merger.layers) > 0);
-        EVENTUALLY((keys_read(remote ? guest : owner, COUNT),
-                    atomic_load(&owner_db(owner)->merger.layers) == 0));
-    }
+    MUST(put_try(txn, 0, 1, 8));
+    INSIST(txn->db == owner_db(owner) && txn_tree(txn, pairs(txn), &tree) == FTK_OK);
+    INSIST(layers_start(txn, tree, 1 << 20) == FTK_OK);
+    for (uint64_t key = COUNT; key-- > 0;)
+        MUST(put_try(txn, key, key + 1, 8));
+    MUST(kiln_txn_commit(txn));
+    MUST(kiln_checkpoint(owner));
+    EVENTUALLY(!is_owner(owner));
+    CHECK(atomic_load(&owner_db(owner)->merger.layers) > 0);
+    EVENTUALLY((keys_read(guest_reads ? guest : owner, COUNT),
+                atomic_load(&owner_db(owner)->merger.layers) == 0));
     MUST(kiln_close(guest));
     MUST(kiln_close(owner));
+}
+
+/* Each reader gets a new database, whose account has no credit from earlier reads. */
+static void
+an_owner_with_layers_is_idle_until_reads_pay_for_settling(void)
+{
+    settling_check(false);
+    settling_check(true);
 }
 
 TEST_MAIN("share_idle", TEST(many_databases_share_their_threads),
