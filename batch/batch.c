@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "batch/batch_internal.h"
+#include "batch/batch_row_locks.h"
 #include "batch/batch_sql.h"
 #include "ftk/clock.h"
 #include "internal/kiln_frontend.h"
@@ -353,6 +354,7 @@ changes_make(const struct batch *batch, struct batch_step *step)
     struct kept kept = {0};
     ftk_status rc;
 
+    step->rows.owner = 0;
     if (batch->partition_count > 0)
         FTK_TRY(batch__rules_load(batch, step));
     if (batch->client.size > 0)
@@ -369,6 +371,10 @@ changes_make(const struct batch *batch, struct batch_step *step)
         FTK_TRY(kept_store(batch, step, &kept));
     if (step->locks.notes.size > 0) /* last, because a batch that fails must leave none */
         ftk_buffer_add(&step->notes, step->locks.notes.bytes, step->locks.notes.size);
+    if (step->rows.owner != 0 && batch->prepares)
+        row_locks_part_note(step->rows.table, step->rows.owner, step->locks.serial);
+    else if (step->rows.owner != 0)
+        ftk_buffer_add(&step->rows.leaving, &step->rows.owner, sizeof(step->rows.owner));
 out:
     if (rc != FTK_OK || batch->prepares) /* its writes are rolled back */
         step->writes.size = writes_size;
@@ -456,6 +462,7 @@ step_close(struct batch_step *step, struct batch_scratch *kept)
                                     step->text};
 
     kiln_txn_abort(step->txn);
+    batch__row_writer_end(step, false);
     if (kept != NULL)
         *kept = scratch;
     else
@@ -503,6 +510,7 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
     }
     ftk_buffer_release(&step->notes);
     ftk_buffer_release(&step->writes);
+    batch__row_writer_end(step, false);
     options.kind = KILN_WRITE;
     if (first->deadline_ms != 0) {
         options.durability = KILN_FULL;
@@ -569,6 +577,7 @@ writers_commit(struct batch_step *step)
         batch_journal_add(step->journal, sequence, &step->writes);
     rc = kiln_txn_commit(step->txn);
     step->txn = NULL;
+    batch__row_writer_end(step, rc == FTK_OK);
     if (step->journal != NULL && rc != FTK_OK)
         batch_journal_clear(step->journal);
     return rc;
@@ -594,8 +603,11 @@ batch__writer_begin(kiln_db *db, kiln_txn **txn_out)
 struct batch *
 batch_run_together(struct batch *first, kiln_db *db)
 {
-    struct batch_step step = {
-        .db = db, .journal = first->journal, .stop.full = first->full, .writer = true};
+    struct batch_step step = {.db = db,
+                              .journal = first->journal,
+                              .rows.table = first->rows.table,
+                              .stop.full = first->full,
+                              .writer = true};
     struct batch *rest = NULL;
     bool deposed;
     ftk_status rc;
@@ -660,7 +672,8 @@ out:
 void
 batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 {
-    struct batch_step step = {.db = db, .journal = batch->journal, .out = out};
+    struct batch_step step = {
+        .db = db, .journal = batch->journal, .rows.table = batch->rows.table, .out = out};
     ftk_status rc;
 
     if (batch->writes) {

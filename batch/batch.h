@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "batch/batch_journal.h"
+#include "batch/row_locks.h"
 #include "ftk/interrupt.h"
 #include "kiln.h"
 #include "protocol/operations.h"
@@ -55,6 +56,13 @@ struct batch_session {
     bool checks_rows;         /* a ROWS has had BATCH_LOAD_CHECKS */
 };
 
+/* For the row locks of a partition (batch_row_locks.h).  A run uses its first batch's table. */
+struct batch_rows {
+    struct row_locks *table;         /* of the leader's term; may be NULL */
+    const struct row_client *client; /* NULL: it has no right to lock */
+    uint64_t now_ms, clock;          /* as in struct row_asker */
+};
+
 struct batch_step;
 
 /* All spans are borrowed. */
@@ -81,8 +89,7 @@ struct batch {
     /* For a partition, whose prepared parts hold locks. */
     bool stale;       /* it only reads, and ignores the locks */
     uint64_t wall_us; /* when it arrived; also the least serial of a part that it prepares */
-    uint32_t group;   /* it tells the partition from the node's others */
-    struct batch_reservations *reservations; /* the node's; NULL: RESERVE never waits */
+    struct batch_rows rows;
     /* As in struct server_host.  With it a read waits for a lock, instead of failing at once. */
     void (*await)(kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
 
@@ -266,6 +273,15 @@ struct batch_sql_key {
     bool gives_id;            /* false if the table has a partition key instead */
 };
 
+/* What a transaction does with row locks (batch_row_locks.c). */
+struct batch_step_rows {
+    struct row_locks *table; /* may be NULL */
+    struct row_writer writer;
+    uint64_t owner;                 /* whose commit the running batch is; or 0 */
+    struct ftk_buffer leaving;      /* the owners whose batches have succeeded */
+    uint64_t found_count, found_id; /* of the last SQLREAD or HOLDER */
+};
+
 struct batch_step {
     kiln_db *db;
     kiln_txn *txn;
@@ -278,6 +294,7 @@ struct batch_step {
     struct resp_out out;
     struct batch_rules rules;
     struct batch_locks locks;
+    struct batch_step_rows rows;
     struct batch_claims claims;
     struct batch_sql_key sql_key;
     struct ftk_buffer notes; /* for a split, of the batches that have succeeded in `txn` */

@@ -454,6 +454,8 @@ batch__holder_run(struct batch_step *step)
         FTK_TRY(rc != FTK_OK ? rc : holder_read(step, coll, &claim, &id));
     if (checks && (!knows || id != 0))
         FTK_TRY(FTK_FAIL(FTK_CONFLICT, "a record has taken the unique value"));
+    step->rows.found_id = id;
+    step->rows.found_count = knows ? id != 0 : UINT64_MAX;
     if (checks)
         resp_status(step->out, "OK");
     else if (knows)

@@ -60,6 +60,7 @@ finish_build(struct finish *finish, enum batch_part_step step, struct batch_pend
                                    .full = place->full,
                                    .turn = place->turn,
                                    .journal = place->journal,
+                                   .rows = place->rows,
                                    .out = {&finish->reply, false}};
 }
 

@@ -11,7 +11,7 @@
 #include "batch/batch_fields.h"
 #include "batch/batch_internal.h"
 #include "batch/batch_load.h"
-#include "batch/batch_reserve.h"
+#include "batch/batch_row_locks.h"
 #include "batch/batch_stage.h"
 #include "batch/batch_stat.h"
 #include "batch/schema_fill.h"
@@ -883,6 +883,8 @@ static const batch_runner record_runners[BATCH_OPS] = {
     [BATCH_OP_SQLREAD] = batch_sql_read_run,
     [BATCH_OP_SQLGUARD] = batch_sql_guard_run,
     [BATCH_OP_SQLSCHEMA] = batch_sql_schema_refuse,
+    [BATCH_OP_LOCK] = batch__lock_run,
+    [BATCH_OP_UNLOCK] = batch__unlock_run,
     [BATCH_OP_RESERVE] = batch__reserve_run,
     [BATCH_OP_STAGE] = batch__stage_run,
     [BATCH_OP_STAGED] = batch__staged_run,
@@ -953,8 +955,10 @@ operation_run(const struct batch_operation *operation, struct batch_step *step)
     /* Without partitions, a program may have stored a row under the id of another key. */
     if (changes_record && step->rules.count == 0)
         FTK_TRY(batch_sql_id_check(step));
-    if (changes_record)
+    if (changes_record) {
+        FTK_TRY(batch__row_admit(step));
         FTK_TRY(batch__claims_note(step, step->id, false));
+    }
     FTK_TRY(runner_of(operation->id)(step));
     if (changes_record)
         FTK_TRY(batch__claims_note(step, step->id, true));

@@ -4,6 +4,7 @@
 
 #include "engine/records/schema/dict_numbers.h"
 #include "ftk/mem.h"
+#include "ftk/thread.h"
 #include "sql/sql_partitions.h"
 
 #define SEQUENCE_PREFIX "sequence/" /* in SQL_OBJECTS; those counters are data, not schema */
@@ -46,6 +47,20 @@ link_of(const kiln_db *db)
     return link;
 }
 
+static ftk_status
+shared_new(const kiln_db *db, struct batch_sql_shared **shared_out)
+{
+    struct row_locks *row_locks = row_locks_new(0, false);
+
+    if (row_locks == NULL || FTK_NEW(shared_out) != FTK_OK) {
+        row_locks_release(row_locks);
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a connection");
+    }
+    (*shared_out)->db = db;
+    (*shared_out)->row_locks = row_locks;
+    return FTK_OK;
+}
+
 ftk_status
 batch_sql_shared_hold(const kiln_db *db, struct batch_sql_shared **shared_out)
 {
@@ -54,10 +69,8 @@ batch_sql_shared_hold(const kiln_db *db, struct batch_sql_shared **shared_out)
 
     ftk_mutex_lock(&mutex);
     link = link_of(db);
-    if (*link == NULL && (rc = FTK_NEW(link)) == FTK_OK) {
-        (*link)->db = db;
-        batch_reservations_init(&(*link)->reservations);
-    }
+    if (*link == NULL)
+        rc = shared_new(db, link);
     if ((*shared_out = *link) != NULL)
         (*link)->references++;
     ftk_mutex_unlock(&mutex);
@@ -73,7 +86,7 @@ batch_sql_shared_release(struct batch_sql_shared *shared)
     if (--shared->references == 0) {
         FTK_ASSERT(shared->workspaces == 0);
         *link_of(shared->db) = shared->next;
-        batch_reservations_release(&shared->reservations);
+        row_locks_release(shared->row_locks);
         ftk_buffer_release(&shared->keys);
         ftk_free(shared);
     }

@@ -10,13 +10,17 @@
 #ifndef BATCH_SQL_CONCURRENT_H
 #define BATCH_SQL_CONCURRENT_H
 
-#include "batch/batch_reserve.h"
+#include "batch/batch.h"
 
 /* Among a session's settings: the address has transactions=concurrent.  A node of an earlier
  * release ignores it. */
 #define BATCH_SQL_CONCURRENT (UINT32_C(1) << 30)
 /* Likewise, but only with a request id: BEGIN CONCURRENT precedes the statement. */
 #define BATCH_SQL_BEGINS (UINT32_C(1) << 29)
+/* Likewise: the concurrent transaction that the request begins is BEGIN IMMEDIATE. */
+#define BATCH_SQL_IMMEDIATE (UINT32_C(1) << 28)
+#define BATCH_SQL_OF_REQUEST                                                                       \
+    (BATCH_SQL_BEGINS | BATCH_SQL_IMMEDIATE) /* no connection keeps these */
 
 /* The result of one statement. */
 struct workspace_result {
@@ -59,7 +63,7 @@ typedef enum batch_sql_route batch_sql_router(struct batch_sql_session *session,
  * avoids conflicts: a commit checks its keys.
  */
 struct batch_sql_shared {
-    struct batch_reservations reservations;
+    struct row_locks *row_locks;
     atomic_uint workspaces; /* in use, or locked and not yet committed */
 
     /* The rest is private. */

@@ -424,6 +424,7 @@ record_take(struct scan *scan, uint64_t id)
     ftk_status rc = FTK_OK;
 
     scan->matches++;
+    step->rows.found_id = id;
     if (scan->page_bytes == 0 || scan->found.size < scan->page_bytes) {
         ftk_buffer_clear(&step->text);
         FTK_TRY(kiln_record_get(step->txn, step->container, id, step->records[0]));
@@ -605,6 +606,7 @@ batch_sql_read_run(struct batch_step *step)
     FTK_TRY(selection_read(step->arguments[FILTER], &scan.selection));
     FTK_TRY(selection_lock(step, &scan.selection));
     rc = scan.checks ? read_check(&scan) : read_reply(&scan);
+    step->rows.found_count = scan.matches;
 out:
     selection_release(&scan.selection);
     ftk_buffer_release(&scan.found);

@@ -167,7 +167,7 @@ session_connect(struct batch_sql_session *session, const struct batch_sql_reques
     options.progress = is_canceled;
     options.progress_context = session;
     session->writes = request->writes;
-    FTK_TRY(batch_sql_connect(&client, options, request->settings & ~BATCH_SQL_BEGINS,
+    FTK_TRY(batch_sql_connect(&client, options, request->settings & ~BATCH_SQL_OF_REQUEST,
                               &session->connection));
     sql_counters_set(
         session->connection->sql,

@@ -94,15 +94,15 @@ out:
 
 /* Returns false if the owner cannot tell. */
 static bool
-holder_take(const kiln_reply *reply, struct partition_claim *claim)
+holder_take(const kiln_reply *reply, size_t at, struct partition_claim *claim)
 {
-    const kiln_reply *last = reply != NULL && reply->type == KILN_REPLY_ARRAY && reply->count > 0
-                                 ? &reply->elements[reply->count - 1]
-                                 : NULL;
+    const kiln_reply *holder = reply != NULL && reply->type == KILN_REPLY_ARRAY && reply->count > at
+                                   ? &reply->elements[at]
+                                   : NULL;
 
-    if (last == NULL || last->type != KILN_REPLY_INT)
+    if (holder == NULL || holder->type != KILN_REPLY_INT)
         return false;
-    ftk_put_be64(claim->id, (uint64_t)last->integer);
+    ftk_put_be64(claim->id, (uint64_t)holder->integer);
     return true;
 }
 
@@ -111,7 +111,9 @@ owners_ask(struct client_holders *holders)
 {
     struct partition_claim *claims = (void *)holders->claims.bytes;
     const size_t count = holders->claims.size / sizeof(*claims);
-    const size_t word_count = holders->guard_count + HOLDER_WORDS;
+    const size_t rider_count = count == 1 ? holders->rider_count : 0;
+    const size_t word_count = holders->guard_count + HOLDER_WORDS + rider_count;
+    const size_t holder_at = holders->guard_count > 0;
     struct client_request *requests = NULL;
     struct ftk_span *words = NULL;
     ftk_status rc;
@@ -133,10 +135,15 @@ owners_ask(struct client_holders *holders)
         at[0] = client__text("HOLDER");
         at[1] = client__text("");
         at[2] = key;
+        for (size_t n = 0; n < rider_count; n++)
+            at[HOLDER_WORDS + n] = holders->rider[n];
     }
     rc = client_send(holders->call, requests, count);
+    if (rc == FTK_OK && rider_count > 0 && requests->reply->count == holder_at + 2)
+        rc = holders->rider_take(holders->context, requests->partition,
+                                 &requests->reply->elements[holder_at + 1]);
     for (size_t i = 0; i < count; i++) {
-        if (!holder_take(requests[i].reply, &claims[i]))
+        if (!holder_take(requests[i].reply, holder_at, &claims[i]))
             holders->used = 0;
         if (requests[i].retired)
             rc = FTK_OK;

@@ -27,6 +27,11 @@ struct client_holders {
     kiln_container container;
     const struct ftk_span *guard; /* the words of one operation to send first; or NULL */
     size_t guard_count;
+    /* One operation to send last, if there is a single value; and the callback for its reply. */
+    const struct ftk_span *rider;
+    size_t rider_count;
+    ftk_status (*rider_take)(void *context, uint32_t partition, const kiln_reply *reply);
+    void *context;
 
     uint32_t used;            /* a bit for each equality that the index has; 0: no owner knows */
     struct ftk_buffer claims; /* of struct partition_claim; the id is 0 if there is no holder */

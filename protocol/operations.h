@@ -80,6 +80,8 @@ enum { BATCH_PACKED_BYTES = 512 << 10 };
     X(HOLDER, 2, KEY, 0)                                                                           \
     X(SQLREAD, 4, PLACE, BATCH_CONTAINER)                                                          \
     X(SQLGUARD, 2, PLACE, 0)                                                                       \
+    X(LOCK, 2, CLIENT, 0)                                                                          \
+    X(UNLOCK, 2, PLACE, 0)                                                                         \
     X(RESERVE, 4, CLIENT, BATCH_RECORD)                                                            \
     X(STAGE, 3, CLIENT, BATCH_WRITES)                                                              \
     X(STAGED, 3, PLACE, BATCH_WRITES)                                                              \

@@ -188,6 +188,7 @@ struct sql_filter {
     uint32_t count;
     struct sql_match matches[SQL_MATCHES_MAX];
     struct sql_first first;
+    bool is_stored_key; /* it has the values of a unique key that a row is about to take */
 };
 
 enum sql_need {

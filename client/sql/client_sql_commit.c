@@ -2,11 +2,12 @@
 /* client/sql/client_sql_commit.c -- turns the changes of a workspace into one batch. */
 #include "batch/schema_lists.h"
 #include "client/client_stage.h"
+#include "client/sql/client_sql_locks.h"
 #include "client/sql/client_sql_script.h"
-#include "client/sql/client_sql_workspace.h"
 #include "internal/kiln_frontend.h"
 
-enum { CHANGES_MAX = 250000 }; /* so that a commit holds its locks for seconds at most */
+enum { UNLOCKED_ATTEMPTS_MAX = 2 }; /* of a commit, until it waits for the locks of all its rows */
+enum { CHANGES_MAX = 250000 };      /* so that a commit holds its locks for seconds at most */
 
 struct commit {
     struct client_workspace *workspace;
@@ -35,6 +36,15 @@ client_sql_mixture_refuse(const struct client_workspace *workspace)
                     remedy);
 }
 
+/* On a leader, a replay is cheap.  So a row is locked only if the program may have its values. */
+static bool
+locks_changes(const struct client_workspace *workspace, kiln_container container)
+{
+    if (workspace->kept.locks->purpose != LOCKS_WRITE)
+        return false;
+    return workspace->base == NULL || (workspace->base->shown >> container % 64 & 1) != 0;
+}
+
 kiln_status
 client_sql_change(void *context, kiln_container container, uint64_t id)
 {
@@ -59,7 +69,8 @@ client_sql_change(void *context, kiln_container container, uint64_t id)
     if (found)
         goto out;
     workspace->txn.changed[container % 64]++;
-    client_sql_reservation_want(workspace, container, id);
+    if (locks_changes(workspace, container))
+        client_locks_want_change(workspace, container, id);
     rc = kiln_put(workspace->txn.handle, workspace->marks, key, MARK_BYTES, "", 0, 0);
 out:
     return rc;
@@ -243,7 +254,6 @@ change_add(void *context, kiln_container container, uint64_t id)
     commit->id = existed || commit->container->key == 0 || id < WORKSPACE_PROVISIONAL_ID ? id : 0;
     rc = kiln_record_get(workspace->txn.handle, container, id, workspace->records[0]);
     if (rc == FTK_NOTFOUND && existed) {
-        client_sql_reservation_note_write(workspace, container, id);
         delete_add(commit, &commit->removals);
         client_partitions_add(&commit->written, partition_map_of_id(map, id));
     }
@@ -255,7 +265,6 @@ change_add(void *context, kiln_container container, uint64_t id)
     FTK_TRY(batch_sql_record_write(workspace->records[0], &workspace->items, &workspace->bytes));
     if (existed && batch_sql_digest(id, record_bytes(commit)) == digest)
         goto out;
-    client_sql_reservation_note_write(workspace, container, id);
     if (commit->id == 0)
         FTK_TRY(kiln_record_find(workspace->records[0], commit->container->key, 0, &key));
     client_partitions_add(&commit->written, commit->id != 0 ? partition_map_of_id(map, id)
@@ -302,6 +311,7 @@ batch_build(struct client_workspace *workspace, struct words *batch)
     for (uint32_t p = 0; p < workspace->reading.call->map->partition_count; p++)
         if (client_partitions_have(&commit.written, p))
             client_sql_guard_add(workspace, p, batch);
+    client_sites_commit_add(workspace, batch);
     client_sql_checks_add(workspace, workspace->txn.has_undone, batch);
     spans_append(batch, rider->checks, rider->check_count);
     words_append(batch, &commit.removals);
@@ -412,6 +422,54 @@ out:
     return rc;
 }
 
+static ftk_status
+change_want(void *workspace, kiln_container container, uint64_t id)
+{
+    client_locks_want_change(workspace, container, id);
+    return FTK_OK;
+}
+
+/* The last conflict may come from a lock that is lost, or that another transaction has. */
+static ftk_status
+locks_recover(struct client_workspace *workspace)
+{
+    struct client_locks *locks = workspace->kept.locks;
+    bool is_stale;
+    ftk_status rc = FTK_OK;
+
+    if (locks->txn.has_promised)
+        FTK_TRY(client_sites_renew(workspace, false));
+    if (locks->txn.commit_conflicts < UNLOCKED_ATTEMPTS_MAX)
+        goto out;
+    locks->txn.held_count = 0;
+    FTK_TRY(client_sql_changes_each(workspace, 0, change_want, workspace));
+    FTK_TRY(client_locks_take(workspace, &is_stale));
+    if (is_stale)
+        rc = client_workspace_conflict("rows that it has read");
+out:
+    return rc;
+}
+
+static ftk_status
+changes_send(struct client_workspace *workspace, bool *is_empty_out)
+{
+    struct client_locks *locks = workspace->kept.locks;
+    ftk_status rc = locks->txn.commit_conflicts > 0 ? locks_recover(workspace) : FTK_OK;
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = batch_send(workspace, batch_build, is_empty_out);
+    locks->txn.commit_conflicts += rc == FTK_CONFLICT;
+    if (rc == FTK_OK && !*is_empty_out)
+        client_sites_committed(locks);
+    if (client_sites_refuse(rc) && locks->sites.size > 0) { /* a new leader may know no UNLOCK */
+        FTK_TRY(client_locks_release(workspace, true));
+        rc = client_workspace_conflict("the leader of a partition");
+    }
+out:
+    return rc;
+}
+
 ftk_status
 client_sql_commit(struct client_workspace *workspace)
 {
@@ -423,11 +481,14 @@ client_sql_commit(struct client_workspace *workspace)
     if (workspace->txn.has_defined) {
         if (workspace->reads.size > 0)
             FTK_TRY(batch_send(workspace, checks_build, &is_empty));
+        FTK_TRY(client_locks_release(workspace, true));
         return client_sql_define(workspace);
     }
-    rc = batch_send(workspace, batch_build, &is_empty);
-    if (rc == FTK_OK && is_empty)
-        return client_sql_reads_check(workspace);
+    rc = changes_send(workspace, &is_empty);
+    if (rc == FTK_OK && is_empty) {
+        FTK_TRY(client_sql_reads_check(workspace));
+        return client_locks_release(workspace, true);
+    }
     if (rc == FTK_EXISTS)
         rc = duplicate_explain(workspace);
     if (rc != FTK_CONFLICT)

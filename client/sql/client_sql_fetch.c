@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_fetch.c -- brings records into a workspace, and notes what was read. */
 #include "client/client_holders.h"
-#include "client/sql/client_sql_workspace.h"
+#include "client/sql/client_sql_locks.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "protocol/partitions/partition_page.h"
@@ -9,7 +9,8 @@
 enum {
     FETCHED_BYTES_MAX = 256 << 20, /* with the filters, and RECORD_BYTES for each record and read */
     RECORD_BYTES = WORKSPACE_RECORD_BYTES,
-    ROUND_BYTES = 32 << 20, /* of one page from each partition */
+    BASE_FETCH_BYTES_MAX = 4 << 20, /* with more, the transaction takes the writer lock */
+    ROUND_BYTES = 32 << 20,         /* of one page from each partition */
     PAGE_BYTES_MAX = 2 << 20,
     PAGE_IDS_MAX = 8192, /* that a request for a further page names */
     MARKED_FILTER_BYTES_MAX = 400,
@@ -27,17 +28,17 @@ struct source {
     uint8_t bookmark[WORKSPACE_BOOKMARK_BYTES];
     bool has_bookmark, is_paged;
     uint32_t count; /* of the records, once they are noted */
-    struct ftk_span words[REQUEST_WORDS + WORKSPACE_RESERVE_WORDS];
+    struct ftk_span words[REQUEST_WORDS + LOCK_WORDS];
 };
 
 struct fetch {
     struct client_workspace *workspace;
     const struct partition_container *container;
     struct sql_filter filter;
-    struct ftk_buffer ids;         /* the list of a filter by id */
-    struct ftk_buffer mark;        /* the key MARK_FILTER, which ends with the encoded filter */
-    struct workspace_reserved row; /* it is reserved in the same request, unless its id is 0 */
-    struct workspace_reserving reserving;
+    struct ftk_buffer ids;  /* the list of a filter by id */
+    struct ftk_buffer mark; /* the key MARK_FILTER, which ends with the encoded filter */
+    struct lock_ride ride;
+    bool rides; /* its requests have that LOCK */
 
     /* The present round.  It begins again if a partition is split. */
     struct words guard_words;
@@ -242,7 +243,8 @@ field_is_known(const struct client_workspace *workspace, kiln_field field)
     return partition_field_of(&workspace->schema, field) != NULL;
 }
 
-/* Each record that the transaction has changed may have left the first ones, so one more is needed. */
+/* Each record that the transaction has changed may have left the first ones, so one more is needed.
+ * The limit then doubles, so that most rounds of a loop have the filter of an earlier one. */
 static void
 limit_choose(struct fetch *fetch, const struct sql_filter *given)
 {
@@ -254,7 +256,11 @@ limit_choose(struct fetch *fetch, const struct sql_filter *given)
         if (given->first.keys[i] != 0 && !field_is_known(workspace, given->first.keys[i]))
             return;
     fetch->filter.first = given->first;
-    fetch->filter.first.limit += workspace->txn.changed[fetch->container->id % 64];
+    const uint64_t changed = workspace->txn.changed[fetch->container->id % 64];
+
+    if (changed > 0)
+        fetch->filter.first.limit = UINT64_C(2)
+                                    << (63 - __builtin_clzll(given->first.limit + changed - 1));
 }
 
 /* A match is left out if it has a field that only this transaction has defined.
@@ -289,6 +295,8 @@ filter_choose(struct fetch *fetch, const struct sql_filter *given)
     else
         limit_choose(fetch, given);
     FTK_TRY(filter_encode(fetch));
+    if (fetch->ride.missing.key.container != 0 && fetch->ride.missing.mode != ROW_WEAK)
+        goto out; /* the lock needs a read that follows it */
     ftk_put_le32(all + 1, fetch->container->id);
     rc = kiln_get(workspace->txn.handle, workspace->marks, all, sizeof(all), &value);
     if (rc == FTK_NOTFOUND && fetch->mark.size <= MARKED_FILTER_BYTES_MAX)
@@ -330,9 +338,9 @@ partitions_choose(const struct fetch *fetch, struct client_partitions *set)
     return false;
 }
 
-/* Does the filter have an equality for each part of a unique index? */
-static bool
-selects_one(const struct fetch *fetch)
+/* The bits of the equalities that a filter has for all parts of a unique index; 0: it has none. */
+static uint32_t
+key_mask(const struct fetch *fetch, const struct sql_filter *filter)
 {
     const struct partition_schema *schema = &fetch->workspace->schema;
 
@@ -340,21 +348,121 @@ selects_one(const struct fetch *fetch)
         const struct partition_index *index = &schema->indexes[i];
         bool fixed =
             index->container == fetch->container->id && index->unique && !index->background;
+        uint32_t mask = 0;
 
         for (uint32_t p = 0; fixed && p < index->part_count; p++) {
             fixed = false;
-            for (uint32_t m = 0; m < fetch->filter.count; m++) {
-                const struct sql_match *match = &fetch->filter.matches[m];
+            for (uint32_t m = 0; m < filter->count && !fixed; m++) {
+                const struct sql_match *match = &filter->matches[m];
 
-                fixed |= match->op == KILN_OP_EQ && match->path.count == 1 &&
-                         match->path.collation == 0 && index->parts[p].path_count == 0 &&
-                         match->path.fields[0] == index->parts[p].field;
+                fixed = match->op == KILN_OP_EQ && match->path.count == 1 &&
+                        match->path.collation == 0 && index->parts[p].path_count == 0 &&
+                        match->path.fields[0] == index->parts[p].field;
+                mask |= (uint32_t)fixed << m;
             }
         }
         if (fixed)
-            return true;
+            return mask;
     }
-    return false;
+    return 0;
+}
+
+static bool
+selects_one(const struct fetch *fetch)
+{
+    return key_mask(fetch, &fetch->filter) != 0;
+}
+
+/* ---- locks ---- */
+
+/* The lock of the one id or unique value that a filter names.  Returns false if it names none. */
+static bool
+value_key_find(const struct fetch *fetch, const struct sql_filter *given, struct row_key *key_out)
+{
+    const struct partition_container *container = fetch->container;
+
+    for (uint32_t m = 0; m < given->count; m++) {
+        const struct sql_match *match = &given->matches[m];
+        const kiln_field field = match->path.count > 0 ? container->id_field : 0;
+        uint32_t count;
+
+        if (match->op != KILN_OP_EQ || values_of(match, field, KILN_INT, &count) == NULL)
+            continue;
+        const int64_t number = match->value.integer;
+
+        *key_out = (struct row_key){field != 0 ? partition_id_of_key(number) : (uint64_t)number,
+                                    container->id, true};
+        return true;
+    }
+    const uint32_t mask = given->is_stored_key ? UINT32_MAX : key_mask(fetch, given);
+
+    return client_locks_value_key(container->id, given, mask, key_out);
+}
+
+/* A lookup of one key locks the row that it finds, or else the value, without a further request. */
+static void
+ride_choose(struct fetch *fetch, const struct sql_filter *given)
+{
+    const struct client_locks *locks = fetch->workspace->kept.locks;
+    struct lock_ride *ride = &fetch->ride;
+    struct row_key key;
+
+    if (locks->purpose == LOCKS_NOTHING ||
+        (fetch->workspace->base != NULL && !given->is_stored_key))
+        return;
+    if (!value_key_find(fetch, given, &key))
+        return;
+    if (!client_locks_on_missing(locks, key, given->is_stored_key, &ride->missing))
+        ride->missing = (struct lock_wanted){0};
+    if (locks->purpose == LOCKS_READ || (locks->finds_target && !given->is_stored_key))
+        ride->found = (struct lock_wanted){.key.container = key.container,
+                                           .mode = locks->finds_target ? ROW_WAIT : ROW_WEAK};
+}
+
+/* Locks are taken in order, and only by a read of the current rows. */
+static bool
+may_ride(const struct fetch *fetch)
+{
+    const struct client_workspace *workspace = fetch->workspace;
+
+    return workspace->reading.call->snapshot == NULL && workspace->kept.locks->wanted.size == 0;
+}
+
+/* If the value may be in several partitions, its hash chooses the one with its lock. */
+static bool
+has_value_lock(const struct fetch *fetch, const struct source *source)
+{
+    return source == &fetch->sources[fetch->ride.missing.key.item % fetch->source_count];
+}
+
+static ftk_status
+claim_lock_take(void *context, uint32_t partition, const kiln_reply *reply)
+{
+    struct fetch *fetch = context;
+    struct lock_ride ride = fetch->ride;
+
+    ride.missing.is_claim = true;
+    return client_ride_take(fetch->workspace, &ride, partition, reply);
+}
+
+/* The read has found nothing, and its requests have had no LOCK. */
+static void
+missing_want(const struct fetch *fetch)
+{
+    const struct client_workspace *workspace = fetch->workspace;
+    const struct partition_claim *claim = (const void *)fetch->holders.claims.bytes;
+    struct lock_wanted wanted = fetch->ride.missing;
+
+    if (workspace->base != NULL) {
+        wanted.filter_size = (uint32_t)fetch->sent.size;
+        wanted.filter_offset = (uint32_t)workspace->filters.size - wanted.filter_size;
+    } else if ((wanted.is_claim = fetch->holders.used != 0)) {
+        wanted.partition =
+            partition_map_of_key(workspace->reading.call->map, partition_claim_key(claim));
+    } else if (fetch->source_count > 0) {
+        wanted.partition = fetch->sources[wanted.key.item % fetch->source_count].partition;
+    }
+    client_locks_want(workspace->kept.locks, wanted);
 }
 
 /* ---- asking ---- */
@@ -413,20 +521,13 @@ ids_filter_write(struct sql_filter matches, const uint64_t *ids, size_t count,
 static ftk_status
 page_take(struct fetch *fetch, struct source *source, const kiln_reply *reply)
 {
-    const kiln_reply *page =
-        reply->count == (fetch->row.id != 0 ? 3 : 2) ? &reply->elements[1] : NULL;
+    const kiln_reply *page = reply->count >= 2 ? &reply->elements[1] : NULL;
     struct ftk_reader rest = {0};
     struct ftk_span records;
 
     if (page == NULL || page->type != KILN_REPLY_ARRAY || page->count != 3)
         return client_answer_malformed();
     records = client_reply_span(&page->elements[0]);
-    if (fetch->row.id != 0 && reply->elements[2].count == 2 &&
-        reply->elements[2].elements[0].integer == 0 &&
-        reply->elements[2].elements[1].integer == 0) { /* first in line, and the row is current */
-        fetch->workspace->kept.reservations.rows[0] = fetch->row;
-        fetch->workspace->kept.reservations.count = 1;
-    }
     ftk_buffer_add(&source->records, records.bytes, records.size);
     rest.left = client_reply_span(&page->elements[1]);
     for (uint64_t id = 0; rest.left.size > 0 && !rest.failed;) {
@@ -469,14 +570,10 @@ request_build(struct fetch *fetch, struct source *source, struct ftk_span page_b
     words[4] = client__text("");
     *request = (struct client_request){CLIENT_TXN, source->partition, .arguments = source->words,
                                        .count = REQUEST_WORDS};
-    if (fetch->row.id != 0) {
+    if (fetch->rides && count == 0)
         request->count +=
-            client_sql_reserve_build(fetch->workspace, fetch->workspace->reading.call->map,
-                                     fetch->row, &(uint64_t){0}, &fetch->reserving)
-                .count;
-        memcpy(source->words + REQUEST_WORDS, fetch->reserving.words,
-               sizeof(fetch->reserving.words));
-    }
+            client_ride_words(fetch->workspace, &fetch->ride, has_value_lock(fetch, source),
+                              source->words + REQUEST_WORDS);
     return ftk_buffer_status(&source->filter);
 }
 
@@ -504,7 +601,12 @@ pages_fetch(struct fetch *fetch, bool first, bool *more_out)
 
         if (source->partition != requests[n].partition)
             continue;
-        FTK_TRY(page_take(fetch, source, requests[n++].reply));
+        const kiln_reply *reply = requests[n++].reply;
+
+        FTK_TRY(page_take(fetch, source, reply));
+        if (reply->count == 3)
+            FTK_TRY(client_ride_take(fetch->workspace, &fetch->ride, source->partition,
+                                     &reply->elements[2]));
         *more_out |= source->rest.size > 0;
     }
 out:
@@ -561,6 +663,8 @@ static ftk_status
 holders_find(struct fetch *fetch, struct sql_filter *used)
 {
     struct client_equality equalities[SQL_MATCHES_MAX] = {0};
+    struct lock_ride ride = {.missing = fetch->ride.missing};
+    struct ftk_span lock[LOCK_WORDS];
     ftk_status rc;
 
     for (uint32_t m = 0; m < fetch->filter.count; m++) {
@@ -576,8 +680,15 @@ holders_find(struct fetch *fetch, struct sql_filter *used)
                                              .schema = &fetch->workspace->schema,
                                              .container = fetch->container->id,
                                              .guard = fetch->guard,
-                                             .guard_count = GUARD_WORDS};
+                                             .guard_count = GUARD_WORDS,
+                                             .rider = lock,
+                                             .rider_take = claim_lock_take,
+                                             .context = fetch};
+    if (fetch->rides)
+        fetch->holders.rider_count = client_ride_words(fetch->workspace, &ride, true, lock);
     rc = client_holders_find(&fetch->holders, equalities, fetch->filter.count);
+    fetch->holders.rider = NULL;
+    ftk_buffer_release(&ride.bytes);
     for (uint32_t m = 0; m < fetch->filter.count; m++)
         if ((fetch->holders.used >> m & 1) != 0)
             used->matches[used->count++] = fetch->filter.matches[m];
@@ -659,16 +770,17 @@ requests_send(struct fetch *fetch)
     uint32_t round = 0;
     ftk_status rc;
 
-    if (workspace->txn.reserves_next && fetch->ids.size == sizeof(kiln_datum) &&
-        workspace->kept.reservations.count == 0) {
-        fetch->row = (struct workspace_reserved){
-            fetch->container->id, .id = (uint64_t)fetch->filter.matches->value.list->integer};
-    }
     FTK_TRY(client_workspace_map(workspace, UINT64_MAX));
     FTK_TRY(pins_enter(fetch));
+    fetch->rides = may_ride(fetch);
     do {
         round_release(fetch);
         rc = round_send(fetch);
+        if (client_sites_refuse(rc) && fetch->rides && !workspace->reading.call->outdated) {
+            fetch->rides = false;
+            round_release(fetch);
+            rc = round_send(fetch);
+        }
     } while (client_workspace_follow(workspace, round++, &rc));
     if (rc != FTK_OK)
         rc = client_workspace_failure_check(workspace, client_error_unnumber(rc, "operation "));
@@ -688,12 +800,14 @@ base_ask(struct fetch *fetch)
     FTK_TRY(FTK_NEW(&fetch->sources));
     fetch->source_count = 1;
     base->step.container = fetch->container->id;
-    rc = batch_sql_select(&base->step, filter_bytes(fetch), base->bytes_left(base),
+    rc = batch_sql_select(&base->step, filter_bytes(fetch), BASE_FETCH_BYTES_MAX,
                           &fetch->sources->records, &(uint64_t){0});
-    const ftk_status charged = base->charge(base, fetch->sources->records.size + fetch->sent.size +
-                                                      (1 + records_count(fetch)) * RECORD_BYTES);
+    const uint64_t bytes = fetch->sources->records.size + (1 + records_count(fetch)) * RECORD_BYTES;
 
-    rc = charged != FTK_OK ? charged : rc;
+    if (rc == FTK_OK && bytes > BASE_FETCH_BYTES_MAX)
+        rc = FTK_FAIL(FTK_TOOBIG, "the statement reads too many rows for a workspace");
+    if (rc == FTK_OK)
+        rc = base->charge(base, bytes + fetch->sent.size);
 out:
     return rc;
 }
@@ -893,6 +1007,7 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
         workspace->txn.has_omitted = true;
         return KILN_OK;
     }
+    ride_choose(&fetch, filter);
     if ((rc = filter_choose(&fetch, filter)) == FTK_NOTFOUND) {
         rc = FTK_OK;
         goto out;
@@ -900,12 +1015,15 @@ client_sql_fetch(void *context, kiln_container container, const struct sql_filte
     FTK_TRY(rc);
     FTK_TRY(workspace->base != NULL ? base_ask(&fetch) : requests_send(&fetch));
     FTK_TRY(reads_note(&fetch, need));
+    if (fetch.found == 0 && !fetch.rides && fetch.ride.missing.key.container != 0)
+        missing_want(&fetch);
     FTK_TRY(records_take(&fetch));
     if (need == SQL_NEED_ROWS && fetch.mark.size <= MARKED_FILTER_BYTES_MAX)
         rc = kiln_put(workspace->txn.handle, workspace->marks, fetch.mark.bytes, fetch.mark.size,
                       "", 0, 0);
 out:
-    workspace->txn.reserves_next = false;
+    workspace->kept.locks->finds_target = false;
+    ftk_buffer_release(&fetch.ride.bytes);
     round_release(&fetch);
     ftk_buffer_release(&fetch.ids);
     ftk_buffer_release(&fetch.mark);

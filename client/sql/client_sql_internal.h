@@ -246,6 +246,8 @@ struct client_session_state client_sql_session_state(const struct client_sql_ses
 void client_sql_session_restore(struct client_sql_session *session,
                                 struct client_session_state state);
 void client_sql_session_rollback(struct client_sql_session *session);
+/* From now on, a thread renews the leases of its row locks while the program pauses. */
+void client_sql_session_renew(struct client_sql_session *session);
 void client_sql_session_close(struct client_sql_session *session); /* NULL is fine */
 
 /* ---- client_sql_session.c ---- */

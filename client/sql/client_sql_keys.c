@@ -164,7 +164,7 @@ block_try(struct client_workspace *workspace, struct numbering numbering, struct
     const struct sql_filter filter = {
         1,
         {{KILN_OP_LT, {&field, field != 0, 0}, {KILN_INT, .integer = PARTITION_KEYS_END}}},
-        {.limit = 1, .count = 1, .descending = 1, .keys = {field}}};
+        .first = {.limit = 1, .count = 1, .descending = 1, .keys = {field}}};
     const uint32_t count = 1 + (wanted.refreshes ? map->partition_count : 0);
     struct client_request *requests = NULL;
     const struct ftk_span *spans;

@@ -18,7 +18,7 @@
  */
 #include <stdlib.h>
 
-#include "client/sql/client_sql_workspace.h"
+#include "client/sql/client_sql_locks.h"
 #include "protocol/partitions/partition_page.h"
 
 enum {
@@ -179,11 +179,13 @@ client_sql_lookup(void *context, kiln_container id, const struct sql_filter *fil
         }
     }
     rc = client_sql_fetch(workspace, id, filter, need);
-    if (workspace->txn.queries && workspace->kept.reservations.covers_reads &&
-        workspace->rows.size == rows + sizeof(struct workspace_row))
-        client_sql_reservation_want(
-            workspace, id,
-            ((const struct workspace_row *)(void *)(workspace->rows.bytes + rows))->id);
+    if (workspace->base == NULL && workspace->kept.locks->purpose == LOCKS_READ &&
+        workspace->rows.size == rows + sizeof(struct workspace_row)) {
+        const struct workspace_row *row = (const void *)(workspace->rows.bytes + rows);
+
+        client_locks_want(workspace->kept.locks,
+                          (struct lock_wanted){{row->id, id, false}, .mode = ROW_WEAK});
+    }
     if (trial->is_allowed && workspace->reads.size > reads && ++trial->trips == trips_max)
         trial->is_allowed = !may_end_transaction(workspace);
     return rc;

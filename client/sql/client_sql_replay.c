@@ -14,7 +14,6 @@
  */
 #include "client/sql/client_sql_workspace.h"
 #include "ftk/checksum.h"
-#include "ftk/clock.h"
 #include "protocol/partitions/partition_page.h"
 
 enum { HISTORY_BYTES_MAX = 16 << 20, LAGS_MAX = 6 };
@@ -95,9 +94,10 @@ pinned_run(struct client_workspace *workspace, const char *text, struct ftk_span
 
 ftk_status
 client_sql_history_run(struct client_sql_history *history, struct client_workspace *workspace,
-                       const char *text, struct ftk_span values, struct workspace_result *result)
+                       const char *text, struct ftk_span values, int64_t now_ms,
+                       struct workspace_result *result)
 {
-    history->now_ms = (int64_t)(ftk_clock_wall_ns() / 1000000);
+    history->now_ms = now_ms;
     history->last_id = kiln_sql_last_id(workspace->sql);
     ftk_buffer_release(&history->draws);
     sql_draws_watch(draw_note, &history->draws);

@@ -45,7 +45,7 @@ struct kiln_client_session {
     bool may_write, in_txn;
     bool by_savepoint; /* SAVEPOINT began the transaction, so RELEASE may commit it */
     bool has_lock;     /* the transaction writes, so other writers wait for its round trips */
-    bool is_concurrent;
+    bool is_concurrent, is_immediate;
     bool may_defer;  /* the node has accepted a transaction that may write */
     bool owes_begin; /* the program's BEGIN travels with its next statement, to save a round trip */
     struct ftk_spin_poll spin;
@@ -309,6 +309,18 @@ mode_of(const kiln_client_session *session)
     return session->writes ? "WRITE" : "READ";
 }
 
+static int64_t
+settings_of(const kiln_client_session *session)
+{
+    int64_t settings = session->state.settings;
+
+    if (session->owes_begin)
+        settings |= BATCH_SQL_BEGINS;
+    if (session->is_concurrent && session->is_immediate && !session->in_txn)
+        settings |= BATCH_SQL_IMMEDIATE;
+    return settings;
+}
+
 static void
 request_write(kiln_client_session *session)
 {
@@ -322,7 +334,7 @@ request_write(kiln_client_session *session)
         client__partition_name(&session->call, session->partition, 0, name);
     resp_text(out, session->partition != PARTITION_NONE ? name : session->client->database);
     resp_text(out, mode_of(session));
-    number_write(out, session->state.settings | (session->owes_begin ? BATCH_SQL_BEGINS : 0));
+    number_write(out, settings_of(session));
     number_write(out, session->state.last_id);
     number_write(out, session->wait_ms);
     resp_text(out, session->text);
@@ -527,8 +539,8 @@ begin_plan(kiln_client_session *session, const char *text)
         session->is_concurrent = !sql_has_keyword(text, "EXCLUSIVE");
     else
         session->is_concurrent = sql_token_is(begin_mode(text), "CONCURRENT");
-    if (!session->is_concurrent && !session->by_savepoint)
-        session->has_lock = sql_has_keyword(text, "IMMEDIATE");
+    session->is_immediate = !session->by_savepoint && sql_has_keyword(text, "IMMEDIATE");
+    session->has_lock = session->is_immediate && !session->is_concurrent;
     session->needs_barrier = !session->has_lock;
 }
 
@@ -648,7 +660,7 @@ preamble_add(kiln_client_session *session, const char **text_inout)
 static void
 state_take(kiln_client_session *session, const kiln_reply *reply)
 {
-    session->state.settings = number_of(reply, "settings") & ~(int64_t)BATCH_SQL_BEGINS;
+    session->state.settings = number_of(reply, "settings") & ~(int64_t)BATCH_SQL_OF_REQUEST;
     session->state.last_id = number_of(reply, "last_id");
     session->takes_many = session->is_script && number_of(reply, "statements") >= 0;
     if (session->takes_many) {
@@ -828,7 +840,8 @@ session_open(kiln_client *client, const kiln_client_call *options,
     if (call.map->partitioned && pinned == PARTITION_NONE)
         FTK_TRY(client_sql_session_open(may_write, &partitioned));
     FTK_TRY(FTK_NEW(&session));
-    session->partitioned = partitioned;
+    if ((session->partitioned = partitioned) != NULL)
+        client_sql_session_renew(partitioned);
     partitioned = NULL;
     session->client = client;
     client_presence_open(&session->presence, client);
@@ -885,7 +898,7 @@ kiln_client_session_close(kiln_client_session *session)
         return;
     client__enter();
     client_presence_close(&session->presence);
-    line_close(session);
+    transaction_lose(session);
     client_sql_session_close(session->partitioned);
     kiln_client_close(session->client);
     ftk_buffer_release(&session->values);

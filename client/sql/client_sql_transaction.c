@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_transaction.c -- a session on a partitioned database.  Its transaction is
- * in its own workspace, so the nodes know nothing of it before the commit. */
+ * in its own workspace, so the nodes know only its locks before the commit. */
 #include <stdio.h>
 
-#include "client/sql/client_sql_workspace.h"
+#include "client/sql/client_sql_locks.h"
 #include "ftk/mem.h"
 
 enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX, PAGE_BYTES = 1 << 20 };
@@ -11,6 +11,7 @@ enum { RESULT_BYTES_MAX = WORKSPACE_RESULT_BYTES_MAX, PAGE_BYTES = 1 << 20 };
 struct client_sql_session {
     struct client_workspace *workspace; /* a replay replaces it */
     struct client_sql_history history;
+    struct client_locks locks;
     bool in_txn;
     bool by_savepoint;            /* SAVEPOINT began it, so RELEASE may commit it */
     struct ftk_buffer savepoints; /* their names, each in SQL_NAME_BYTES */
@@ -37,18 +38,25 @@ client_sql_session_open(bool may_write, struct client_sql_session **session_out)
 
     FTK_TRY(FTK_NEW(session_out));
     (*session_out)->result.bytes_max = RESULT_BYTES_MAX;
-    rc = client_workspace_new(may_write, &(*session_out)->workspace);
+    client_locks_init(&(*session_out)->locks);
+    FTK_TRY(client_workspace_new(may_write, &(*session_out)->workspace));
+    (*session_out)->workspace->kept.locks = &(*session_out)->locks;
 out:
     return rc;
+}
+
+void
+client_sql_session_renew(struct client_sql_session *session)
+{
+    session->locks.renews = true;
 }
 
 static void
 transaction_end(struct client_sql_session *session)
 {
     client_workspace_end(session->workspace);
-    session->workspace->kept.reservations.count = 0; /* any that remain will expire */
-    session->workspace->kept.reservations.transaction++;
-    session->workspace->kept.reservations.covers_reads = false;
+    (void)client_locks_release(session->workspace, false);
+    client_locks_reset(&session->locks);
     session->in_txn = session->by_savepoint = false;
     ftk_buffer_release(&session->history.statements);
     ftk_buffer_release(&session->savepoints);
@@ -59,8 +67,10 @@ client_sql_session_close(struct client_sql_session *session)
 {
     if (session == NULL)
         return;
+    client_locks_close(&session->locks); /* any that remain will expire */
     if (session->workspace != NULL)
-        transaction_end(session);
+        client_workspace_end(session->workspace);
+    ftk_buffer_release(&session->savepoints);
     client_sql_history_release(&session->history);
     client_workspaces_free(session->workspace);
     ftk_free(session);
@@ -153,19 +163,28 @@ shows_rows(const struct client_sql_session *session)
            sql_contains(session->text, "UPDATE");
 }
 
+static bool
+is_for_update(const struct client_sql_session *session)
+{
+    return session->workspace->may_write && strstr(session->text, SQL_FOR_UPDATE) != NULL;
+}
+
+/* A statement with FOR UPDATE returns only rows that it has locked, in their newest state. */
 static ftk_status
 inside_run(void *context)
 {
     struct client_sql_session *session = context;
     struct client_workspace *workspace = session->workspace;
-
-    workspace->txn.reserves_next =
-        sql_token_is(session->verb, "UPDATE") && !sql_contains(session->text, "FROM");
-    ftk_status rc = client_sql_history_run(&session->history, workspace, session->text,
+    bool is_stale = false;
+    ftk_status rc = client_sql_locking_run(&session->history, workspace, session->text,
                                            session->values, &session->result);
 
     if (rc != FTK_OK)
         return client_sql_failure_check(workspace, rc);
+    if (is_for_update(session))
+        rc = client_locks_take(workspace, &is_stale);
+    if (rc != FTK_OK || is_stale)
+        return rc != FTK_OK ? rc : client_workspace_conflict("rows that it has read");
     /* A first statement that has asked no partition may have read or changed the schema. */
     if (workspace->txn.is_repeatable && workspace->reads.size == 0 && workspace->txn.changes == 0)
         rc = client_workspace_schema_check(workspace, true);
@@ -278,7 +297,9 @@ commit_run(struct client_sql_session *session)
 {
     ftk_status rc = FTK_OK;
 
-    if (session->workspace->txn.handle != NULL) {
+    if (session->locks.txn.has_failed) {
+        rc = FTK_FAILED;
+    } else if (session->workspace->txn.handle != NULL) {
         rc = client_sql_settle(session->workspace, &session->result);
         if (rc == FTK_CONSTRAINT &&
             (rc = client_sql_failure_check(session->workspace, rc)) == FTK_CONSTRAINT)
@@ -294,19 +315,51 @@ commit_run(struct client_sql_session *session)
             rc == FTK_CONSTRAINT)
             rc = client_workspace_conflict("a row that a foreign key needs");
     }
-    client_sql_reservations_release(session->workspace, rc == FTK_OK);
+    rc = client_locks_status(&session->locks, rc);
     transaction_end(session);
     return rc;
 }
 
-/* The program has not seen this statement's result yet.  So after a conflict, or after waiting for
- * a row, it gets the result that the statement has at the end of a replay. */
+/* The program has not seen this statement's result yet, so it gets the one from the end of a
+ * replay.  Returns false if the transaction and the result are as before. */
+static bool
+statement_replay(struct client_sql_session *session, ftk_status *status_inout)
+{
+    struct workspace_result first = session->result;
+
+    session->result = (struct workspace_result){.bytes_max = first.bytes_max};
+    const bool replaces = client_sql_replay(&session->history, &session->workspace, inside_run,
+                                            session, status_inout);
+
+    batch_sql_result_clear(replaces ? &first : &session->result);
+    if (!replaces)
+        session->result = first;
+    return replaces;
+}
+
+/* Take the statement's locks.  A replay on newer rows may want further ones. */
+static ftk_status
+statement_settle(struct client_sql_session *session, ftk_status status)
+{
+    bool is_stale = status == FTK_CONFLICT;
+
+    do {
+        if (status == FTK_OK)
+            status = client_locks_take(session->workspace, &is_stale);
+    } while (is_stale && statement_replay(session, &status) && status == FTK_OK);
+    return status;
+}
+
+/* A write that fails for want of a lock has already changed the workspace. */
 static ftk_status
 statement_add(struct client_sql_session *session)
 {
-    struct workspace_result first;
+    struct client_locks *locks = &session->locks;
+    const bool queries = kiln_sql_classify(session->text, &(size_t){0}) == KILN_SQL_READS;
     ftk_status rc;
 
+    if (locks->txn.has_failed)
+        return client_locks_status(locks, FTK_FAILED);
     if (session->workspace->txn.handle != NULL) {
         rc = inside_run(session);
     } else {
@@ -315,20 +368,21 @@ statement_add(struct client_sql_session *session)
         rc = client_sql_attempts(session->workspace, false, inside_run, session);
     }
     if (session->workspace->txn.handle == NULL || is_rolled_back(session))
-        return rc;
-    if (rc == FTK_CONFLICT || (rc == FTK_OK && client_sql_reserve(session->workspace))) {
-        first = session->result;
-        session->result = (struct workspace_result){.bytes_max = first.bytes_max};
-        if (client_sql_replay(&session->history, &session->workspace, inside_run, session, &rc)) {
-            batch_sql_result_clear(&first);
-        } else {
-            batch_sql_result_clear(&session->result);
-            session->result = first;
-        }
+        goto out;
+    rc = statement_settle(session, rc);
+    if (!queries && (rc == FTK_FAILED || (rc == FTK_CONFLICT && is_for_update(session))))
+        rc = client_locks_fail(locks, rc, true);
+    if (rc == FTK_OK && is_for_update(session)) {
+        locks->txn.has_promised = true;
+        client_sql_pins_drop(session->workspace); /* the last holder may have changed other rows */
     }
-    client_sql_history_add(&session->history, session->workspace, session->text, session->values,
-                           rc, &session->result);
-    return rc;
+    if (rc != FTK_FAILED)
+        client_sql_history_add(&session->history, session->workspace,
+                               client_locks_text(locks, session->text), session->values, rc,
+                               &session->result);
+out:
+    client_locks_statement_end(locks);
+    return client_locks_status(locks, rc);
 }
 
 /* The savepoint that the statement names: its number from 1, or 0 if there is none. */
@@ -369,10 +423,8 @@ transaction_step(struct client_sql_session *session)
     else if (rc == FTK_OK && number > 0)
         session->savepoints.size = (number - releases) * SQL_NAME_BYTES;
     if (rc != FTK_OK && ((session->by_savepoint && session->savepoints.size == 0) ||
-                         (session->workspace->txn.handle != NULL && is_rolled_back(session)))) {
-        client_sql_reservations_release(session->workspace, false);
+                         (session->workspace->txn.handle != NULL && is_rolled_back(session))))
         transaction_end(session);
-    }
     return rc;
 }
 
@@ -400,10 +452,9 @@ control_run(struct client_sql_session *session, kiln_sql_kind kind)
                         kind == KILN_SQL_COMMIT ? "commit" : "rollback");
     if (kind == KILN_SQL_COMMIT)
         return commit_run(session);
-    client_sql_reservations_release(session->workspace, false);
     transaction_end(session);
     session->in_txn = kind == KILN_SQL_BEGIN;
-    session->workspace->kept.reservations.covers_reads = session->in_txn && locks;
+    session->locks.txn.is_immediate = session->in_txn && locks;
     return FTK_OK;
 }
 
@@ -463,9 +514,10 @@ statement_route(struct client_sql_session *session)
     }
     client_workspace_prepare(workspace, kind == KILN_SQL_READS);
     rc = client_sql_attempts(workspace, true, alone_run, session);
+    rc = client_locks_status(&session->locks, rc);
     workspace->skips_checks = false;
     state_keep(workspace);
-    client_workspace_end(workspace);
+    transaction_end(session);
     return rc;
 }
 

@@ -59,21 +59,6 @@ enum {
     WORKSPACE_COLLISIONS_MAX = 4,
     WORKSPACE_RECORD_BYTES = 64, /* that a limit counts for each record, besides its size */
     WORKSPACE_RESULT_BYTES_MAX = 256 << 20,
-    WORKSPACE_WANTED_MAX = 16,   /* rows of a statement; one that writes more reserves none */
-    WORKSPACE_RESERVED_MAX = 32, /* rows of a transaction */
-};
-
-struct workspace_reserved {
-    kiln_container container;
-    bool is_written; /* the commit changes it, which ends its reservation */
-    uint64_t id;
-};
-
-struct workspace_reservations {
-    uint64_t session, transaction; /* a random number, or 0 at first; a counter */
-    bool covers_reads;             /* BEGIN IMMEDIATE: a query reserves single rows too */
-    uint32_t count;
-    struct workspace_reserved rows[WORKSPACE_RESERVED_MAX];
 };
 
 /* What a replay takes along to its workspace. */
@@ -84,8 +69,8 @@ struct workspace_kept {
     uint64_t eager_ms;   /* until then, even its first query takes a snapshot */
     uint64_t statement;  /* it counts the runs of statements, from 1 */
     struct ftk_buffer sequences;
-    struct ftk_buffer keys; /* that the transaction has generated; it gets them again */
-    struct workspace_reservations reservations;
+    struct ftk_buffer keys;     /* that the transaction has generated; it gets them again */
+    struct client_locks *locks; /* of its transaction (client_sql_locks.h); borrowed */
 };
 
 /* On a leader, a session's connection takes the place of the partitions (sql/sql_base.h). */
@@ -99,7 +84,6 @@ struct workspace_base {
     /* These count memory against the limits of the transaction and the node.  errors: FTK_TOOBIG. */
     ftk_status (*charge)(struct workspace_base *base, uint64_t bytes);
     void (*refund)(struct workspace_base *base, uint64_t bytes);
-    uint64_t (*bytes_left)(const struct workspace_base *base);
     /* sql_remote.changed: add the change to the journal. */
     kiln_status (*change_note)(void *workspace, kiln_container container, uint64_t id,
                                const kiln_record *record, bool existed);
@@ -135,11 +119,8 @@ struct workspace_txn {
     bool queries;                        /* the running statement only reads */
     bool has_prefetched;
     bool has_old_schema;  /* a partition has a newer one than the map */
-    bool reserves_next;   /* the next fetch finds the rows that the statement changes */
     uint32_t changed[64]; /* by container % 64: at least the number of its changed records */
     size_t keys_used;     /* bytes of kept.keys */
-    uint32_t wanted_count;
-    struct workspace_reserved wanted[WORKSPACE_WANTED_MAX]; /* by the last statement */
 };
 
 /* A private database in memory, with the schema of a partitioned one and the records that one
@@ -256,30 +237,6 @@ ftk_status client_sql_prefetching(struct client_workspace *workspace, struct ftk
                                   struct workspace_result *result, ftk_status (*run)(void *context),
                                   void *context);
 
-/* ---- client_sql_reserve.c ---- */
-
-/* The running statement is the first to change this record, or has fetched it to do so later. */
-void client_sql_reservation_want(struct client_workspace *workspace, kiln_container container,
-                                 uint64_t id);
-enum { WORKSPACE_RESERVE_WORDS = 5 };
-struct workspace_reserving {
-    uint8_t owner[16], digest[8];
-    char id[24];
-    struct ftk_span words[WORKSPACE_RESERVE_WORDS];
-};
-/* Build RESERVE.  Without a digest, the request leaves the queue. */
-struct client_request client_sql_reserve_build(struct client_workspace *workspace,
-                                               const struct partition_map *map,
-                                               struct workspace_reserved row,
-                                               const uint64_t *digest,
-                                               struct workspace_reserving *message);
-/* Wait for the last statement's rows.  Returns true if one has changed since it was fetched. */
-bool client_sql_reserve(struct client_workspace *workspace);
-void client_sql_reservation_note_write(struct client_workspace *workspace, kiln_container container,
-                                       uint64_t id);
-/* Call it at the end of a transaction, within a call.  It keeps the thread's last error. */
-void client_sql_reservations_release(struct client_workspace *workspace, bool has_committed);
-
 /* ---- client_sql_keys.c ---- */
 
 /* Call it when a transaction or a replay begins. */
@@ -373,7 +330,8 @@ void client_sql_history_begin(struct client_sql_history *history,
 /* Run a statement that may be added next. */
 ftk_status client_sql_history_run(struct client_sql_history *history,
                                   struct client_workspace *workspace, const char *text,
-                                  struct ftk_span values, struct workspace_result *result);
+                                  struct ftk_span values, int64_t now_ms,
+                                  struct workspace_result *result);
 /* Run the statements again: on `direct` those that ran on a base, and the others on `own`,
  * unless that is NULL.  errors: FTK_CONFLICT (try again), FTK_STATE (an outcome differs). */
 ftk_status client_sql_history_repeat(const struct client_sql_history *history,

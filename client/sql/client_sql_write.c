@@ -5,7 +5,7 @@
 
 #include "batch/batch_sql_script.h"
 #include "client/client_snapshot.h"
-#include "client/sql/client_sql_workspace.h"
+#include "client/sql/client_sql_locks.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "internal/kiln_frontend.h"
@@ -164,7 +164,6 @@ client_sql_execute(struct client_workspace *workspace, struct ftk_span text,
 
     batch_sql_result_clear(result);
     workspace->kept.statement++;
-    txn->wanted_count = 0;
     rc = batch_sql_prepare(workspace->connection, text, &cached);
     FTK_TRY(cached != NULL ? checked(workspace, result, rc) : rc);
     if ((statement = cached->compiled) == NULL)
@@ -335,6 +334,7 @@ out:
 
 struct script {
     struct client_workspace *workspace;
+    struct client_locks locks;
     struct ftk_span text, all_values;
     struct ftk_reader values;
     struct workspace_result result;
@@ -442,7 +442,11 @@ client_sql_write(struct client_call *call, const struct ftk_span *arguments, siz
     FTK_TRY(workspace_take(call->client, &script.workspace));
     script.workspace->reading = (struct client_reading){.call = call};
     client_workspace_prepare(script.workspace, call->needs_workspace);
+    client_locks_init(script.workspace->kept.locks = &script.locks);
     rc = client_sql_attempts(script.workspace, true, script_run, &script);
+    rc = client_locks_status(&script.locks, rc);
+    (void)client_locks_release(script.workspace, false);
+    client_locks_close(&script.locks);
     workspace_return(call->client, script.workspace);
     if (rc == FTK_OK) {
         *reply_out = script.reply;

@@ -19,7 +19,8 @@ struct activity {
     struct activity *previous, *next;
     struct activity_client client;
     _Atomic enum writer_state lock;
-    atomic_bool is_canceled;
+    atomic_bool is_canceled, holds_rows, waits_for_row;
+    _Atomic uint64_t awaited;
     uint64_t waited_ns; /* for the lock, by its statement */
     /* The working thread changes these two under the mutex.  The id is 0 without a transaction. */
     struct activity_view view;
@@ -79,6 +80,30 @@ activity_pass(struct activity *activity)
     attached->waited_ns = ftk_clock_ns() - attached->view.state_ns;
 }
 
+/* ---- row locks ---- */
+
+uint64_t
+activity_id(void)
+{
+    return attached != NULL ? attached->view.id : 0;
+}
+
+void
+activity_rows_note(bool holds_rows)
+{
+    if (attached != NULL)
+        attached->holds_rows = holds_rows;
+}
+
+void
+activity_row_wait_note(bool waits, uint64_t holder)
+{
+    if (attached == NULL)
+        return;
+    attached->waits_for_row = waits;
+    attached->awaited = holder;
+}
+
 /* ---- the list ---- */
 
 void
@@ -128,6 +153,9 @@ activity_next(struct activity *activity, struct activity_view *view_out)
     if (activity != NULL) {
         *view_out = activity->view;
         view_out->lock = activity->lock;
+        view_out->holds_rows = activity->holds_rows;
+        view_out->waits_for_row = activity->waits_for_row;
+        view_out->awaited = activity->awaited;
     }
     ftk_mutex_unlock(&registry.mutex);
     return activity;
@@ -247,7 +275,7 @@ activity_info(struct ftk_buffer *text)
     struct activity_view view;
 
     for (struct activity *at = NULL; (at = activity_next(at, &view)) != NULL; open++) {
-        waiting += view.lock == WRITER_WAITS;
+        waiting += view.lock == WRITER_WAITS || view.waits_for_row;
         oldest_ns = view.begun_ns < oldest_ns ? view.begun_ns : oldest_ns;
     }
     ftk_buffer_printf(text,

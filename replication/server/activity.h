@@ -56,6 +56,8 @@ struct activity_view {
     uint64_t id;
     enum activity_kind kind;
     enum writer_state lock;
+    bool holds_rows, waits_for_row;
+    uint64_t awaited;            /* the id of that row's holder, or 0 */
     bool runs;                   /* a statement; otherwise it is idle */
     uint64_t begun_ns, state_ns; /* when the transaction began; when `runs` last changed */
 };
@@ -77,5 +79,10 @@ void activity_finish(struct activity *activity, enum activity_kind kind, bool in
 void activity_attach(struct activity *activity);
 /* The same for a thread that holds the lock, which passes to this activity. */
 void activity_pass(struct activity *activity);
+
+/* These three concern the calling thread's activity, if it has one.  The id is 0 otherwise. */
+uint64_t activity_id(void);
+void activity_rows_note(bool holds_rows);
+void activity_row_wait_note(bool waits, uint64_t holder);
 
 #endif

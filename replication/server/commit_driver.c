@@ -7,6 +7,7 @@
 
 #include "batch/batch_stage.h"
 #include "batch/schema_settings.h"
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "replication/server/server_partitions.h"
 
@@ -55,6 +56,7 @@ struct commit_task {
     uint64_t deferred_ms;          /* when they get a job of their own */
     struct ftk_buffer renewals;    /* of struct renewal, the oldest first */
     struct batch_journal *journal; /* of this term; may be NULL */
+    struct row_locks *row_locks;   /* likewise */
     uint64_t epoch;                /* of the catalog when `has_expiry` was set */
     bool has_expiry;
     uint64_t expiry_ms; /* when the next job may expire records, or when the running one began */
@@ -254,6 +256,14 @@ out:
     task->place.journal = NULL;
 }
 
+static void
+row_locks_end(struct commit_task *task)
+{
+    row_locks_close(task->row_locks);
+    row_locks_release(task->row_locks);
+    task->row_locks = NULL;
+}
+
 /* The tasks are in the order of the scan, so this one is usually at *place_inout. */
 static void
 partition_advance(struct commit_driver *driver, const struct layout_database *database,
@@ -285,6 +295,12 @@ partition_advance(struct commit_driver *driver, const struct layout_database *da
     if (task->term != status.term) {
         batch_journal_release(task->journal);
         task->journal = batch_journal_new((uint64_t)task->group << 32 ^ status.term);
+    }
+    if (task->term != status.term || task->row_locks == NULL) {
+        const uint64_t facts[] = {task->group, status.term, status.last};
+
+        row_locks_end(task);
+        task->row_locks = row_locks_new(ftk_checksum(facts, sizeof(facts), 0), true);
     }
     task->term = status.term;
     if (task->busy || driver->jobs == JOBS_MAX)
@@ -323,6 +339,7 @@ tasks_sweep(struct commit_driver *driver, bool all)
             ftk_buffer_release(&task->renewals);
             batch_journal_release(task->place.journal);
             batch_journal_release(task->journal);
+            row_locks_end(task);
             ftk_free(task);
         }
     }
@@ -450,6 +467,36 @@ commit_driver_journal(const struct commit_driver *driver, uint32_t group)
     const struct commit_task *task = task_find(driver, group);
 
     return task != NULL ? batch_journal_hold(task->journal) : NULL;
+}
+
+static struct row_locks *
+row_locks_of(const struct commit_task *task)
+{
+    struct node *node = task->driver->options->node;
+    struct node_group_status status;
+
+    if (!node_has_group(node, task->group))
+        return NULL;
+    node_group_status(node, task->group, &status);
+    return status.term == task->term ? task->row_locks : NULL;
+}
+
+struct row_locks *
+commit_driver_row_locks(const struct commit_driver *driver, uint32_t group)
+{
+    const struct commit_task *task = task_find(driver, group);
+
+    return task != NULL ? row_locks_of(task) : NULL;
+}
+
+void
+commit_driver_row_locks_each(const struct commit_driver *driver,
+                             void (*visit)(void *context, uint32_t group, struct row_locks *locks),
+                             void *context)
+{
+    for (const struct commit_task *task = driver->tasks; task != NULL; task = task->next)
+        if (row_locks_of(task) != NULL)
+            visit(context, task->group, task->row_locks);
 }
 
 bool

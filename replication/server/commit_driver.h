@@ -41,6 +41,13 @@ void commit_driver_renew(struct commit_driver *driver, uint32_t group, struct ft
                          uint64_t now_ms);
 /* The journal of a partition that this node leads, or NULL.  The caller releases it. */
 struct batch_journal *commit_driver_journal(const struct commit_driver *driver, uint32_t group);
+/* Its row locks in the current term, or NULL.  They are borrowed until the driver's next turn. */
+struct row_locks *commit_driver_row_locks(const struct commit_driver *driver, uint32_t group);
+/* Visit those of each partition. */
+void commit_driver_row_locks_each(const struct commit_driver *driver,
+                                  void (*visit)(void *context, uint32_t group,
+                                                struct row_locks *locks),
+                                  void *context);
 /* Keep a committed part for later.  Returns false if the caller must finish it now. */
 bool commit_driver_defer(struct commit_driver *driver, uint32_t group, struct batch_pending part,
                          uint64_t now_ms);

@@ -591,7 +591,6 @@ server_open(const struct server_options *options, struct server **server_out)
                                              .context = options->host.context,
                                              .database = options->host.database,
                                              .submit = options->host.submit};
-    batch_reservations_init(&server->reservations);
     server->commits.options = server->splits.options = &server->options;
     server->now_ms = server->started_ms = options->host.now_ms(options->host.context);
     link_init(&server->all);
@@ -628,7 +627,6 @@ server_close(struct server *server)
     schema_driver_close(&server->schemas);
     commit_driver_close(&server->commits);
     split_driver_close(&server->splits);
-    batch_reservations_release(&server->reservations);
     while (server->spare != NULL) {
         struct call *call = server->spare;
 

@@ -63,6 +63,18 @@ server__task_activity(const struct command *command, uint32_t group)
     return activity;
 }
 
+const struct row_client *
+server__row_client(const struct session *session, struct row_client *client)
+{
+    const char *user = server__user_name(session);
+
+    _Static_assert(sizeof(client->user) > USERS_NAME_MAX, "a name fits");
+    _Static_assert(sizeof(client->address) == sizeof(session->address), "an address fits");
+    memcpy(client->user, user, strlen(user) + 1);
+    memcpy(client->address, session->address, sizeof(client->address));
+    return client;
+}
+
 /* ---- the command ---- */
 
 static bool
@@ -84,20 +96,78 @@ transaction_json(const struct server *server, struct activity *activity,
 {
     static const char *const kinds[] = {"sql", "concurrent", "batch"};
     const struct activity_view *holder = (const void *)holders->bytes;
-    const char *state = view->lock == WRITER_WAITS ? "waiting" : view->runs ? "running" : "idle";
-    uint64_t now_ns = ftk_clock_ns(), awaited = 0;
+    const bool waits = view->lock == WRITER_WAITS || view->waits_for_row;
+    const char *state = waits ? "waiting" : view->runs ? "running" : "idle";
+    uint64_t now_ns = ftk_clock_ns(), awaited = view->awaited;
     char statement[ACTIVITY_TEXT_BYTES];
 
     for (size_t i = 0; view->lock == WRITER_WAITS && i < holders->size / sizeof(*holder); i++)
         if (holder[i].client->group == view->client->group)
             awaited = holder[i].id;
     activity_statement(activity, statement);
+    return json_pack("{so,ss,ss,ss,ss,sI,ss,sI,sb,sb,so,ss}", "id", id_json(server, view->id),
+                     "database", view->client->database, "user", view->client->user, "address",
+                     view->client->address, "kind", kinds[view->kind], "age_ms",
+                     (json_int_t)((now_ns - view->begun_ns) / 1000000), "state", state, "state_ms",
+                     (json_int_t)((now_ns - view->state_ns) / 1000000), "holds_lock",
+                     view->lock == WRITER_HOLDS, "holds_rows", view->holds_rows, "waits_for",
+                     id_json(server, awaited), "statement", statement);
+}
+
+/* A visit of the clients' transactions that have row locks in this node's partitions. */
+struct owners_visit {
+    struct command *command;
+    json_t **list; /* NULL: cancel `id` */
+    json_int_t *omitted;
+    uint64_t id;
+    bool has_found, is_refused;
+};
+
+static json_t *
+owner_json(const struct server *server, const struct row_owner_view *view, const char *database)
+{
+    const json_int_t age_ms = (json_int_t)(server->now_ms - view->begun_ms);
+
     return json_pack(
-        "{so,ss,ss,ss,ss,sI,ss,sI,sb,so,ss}", "id", id_json(server, view->id), "database",
-        view->client->database, "user", view->client->user, "address", view->client->address,
-        "kind", kinds[view->kind], "age_ms", (json_int_t)((now_ns - view->begun_ns) / 1000000),
-        "state", state, "state_ms", (json_int_t)((now_ns - view->state_ns) / 1000000), "holds_lock",
-        view->lock == WRITER_HOLDS, "waits_for", id_json(server, awaited), "statement", statement);
+        "{so,ss,ss,ss,ss,sI,ss,sI,sb,sb,so,ss}", "id", id_json(server, view->id), "database",
+        database, "user", view->client.user, "address", view->client.address, "kind", "partition",
+        "age_ms", age_ms, "state", view->waits ? "waiting" : "idle", "state_ms",
+        (json_int_t)(server->now_ms - view->heard_ms), "holds_lock", false, "holds_rows",
+        view->held > 0, "waits_for", id_json(server, view->awaited), "statement", "");
+}
+
+static void
+owners_visit(void *context, uint32_t group, struct row_locks *locks)
+{
+    struct owners_visit *visit = context;
+    struct server *server = visit->command->server;
+    const struct layout_database *database =
+        layout_find_group(node_layout(server->options.node), group);
+    struct activity_client client = {0};
+    struct ftk_buffer views = {0};
+
+    if (database == NULL)
+        return;
+    snprintf(client.database, sizeof(client.database), "%s", database->name);
+    row_locks_list(locks, server->now_ms, &views);
+    for (size_t i = 0; i < views.size / sizeof(struct row_owner_view); i++) {
+        const struct row_owner_view *view = (const struct row_owner_view *)(void *)views.bytes + i;
+
+        memcpy(client.user, view->client.user, sizeof(client.user));
+        const bool may_see = is_visible(visit->command->session, &client);
+
+        visit->has_found |= view->id == visit->id;
+        visit->is_refused |= view->id == visit->id && !may_see;
+        if (!may_see)
+            continue;
+        if (view->id == visit->id)
+            (void)row_locks_leave(locks, view->id);
+        else if (visit->list != NULL && json_array_size(*visit->list) < LISTED_MAX)
+            ftk_json_append(visit->list, owner_json(server, view, client.database));
+        else if (visit->list != NULL)
+            ++*visit->omitted;
+    }
+    ftk_buffer_release(&views);
 }
 
 static void
@@ -119,6 +189,8 @@ transactions_list(struct command *command)
         else
             omitted++;
     }
+    commit_driver_row_locks_each(&command->server->commits, owners_visit,
+                                 &(struct owners_visit){command, &list, .omitted = &omitted});
     if (holders.failed)
         ftk_json_append(&list, NULL);
     command->server->work -= (int64_t)json_array_size(list);
@@ -130,15 +202,23 @@ static void
 transaction_cancel(struct command *command, uint64_t id)
 {
     struct activity_view view;
+    struct owners_visit owners = {command, .id = id};
     struct activity *at = NULL;
 
     while ((at = activity_next(at, &view)) != NULL && view.id != id)
         continue;
-    if (at == NULL) {
+    if (at == NULL)
+        commit_driver_row_locks_each(&command->server->commits, owners_visit, &owners);
+    if (at == NULL && !owners.has_found) {
         resp_error(command->out, "NOTFOUND there is no such transaction; it may have ended");
-    } else if (!is_visible(command->session, view.client)) {
+    } else if (at != NULL ? !is_visible(command->session, view.client) : owners.is_refused) {
         resp_error(command->out, "NOPERM canceling another user's transaction needs the admin "
                                  "right on its database");
+    } else if (at == NULL) {
+        ftk_log(command->server->options.log, FTK_LOG_INFO,
+                "user %s releases the row locks of transaction %" PRIu32 ".%" PRIu64,
+                server__user_name(command->session), command->server->id, id);
+        server__ok(command);
     } else {
         ftk_log(command->server->options.log, FTK_LOG_INFO,
                 "user %s cancels transaction %" PRIu32 ".%" PRIu64 " of user %s at %s on %s",

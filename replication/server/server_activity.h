@@ -15,4 +15,8 @@ struct activity *session_activity_open(const struct session *session, void (*can
 struct activity *server__task_activity(const struct command *command, uint32_t group);
 void server__db_transactions(struct command *command);
 
+/* Fill `client` for the row locks of a session's batch, and return it. */
+const struct row_client *server__row_client(const struct session *session,
+                                            struct row_client *client);
+
 #endif

@@ -41,6 +41,7 @@ struct hosted {
     struct call *call;
     struct server_task task;
     struct batch batch;
+    struct row_client client;
     kiln_db *db;
     bool borrows_db; /* from a pin */
     const struct server_host *host;
@@ -379,6 +380,7 @@ hosted_run(struct node_job *job)
     activity_attach(NULL);
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
+    row_locks_release(hosted->batch.rows.table);
     if (!opens_cursor || hosted->batch.cursor->db == NULL) /* else the cursor has the handle */
         handle_release(hosted);
     hosted->db = NULL;
@@ -512,6 +514,18 @@ hosted_done(struct node_job *job)
     }
 }
 
+/* Give a batch what the partition's leader keeps for one term. */
+static void
+term_lend(struct server *server, uint32_t group, struct batch *batch)
+{
+    struct batch_rows *rows = &batch->rows;
+
+    batch->journal = commit_driver_journal(&server->commits, group);
+    rows->table = row_locks_hold(commit_driver_row_locks(&server->commits, group));
+    rows->clock = rows->table != NULL ? row_locks_clock(rows->table) : 0;
+    rows->now_ms = server->now_ms;
+}
+
 static void
 hosted_start(struct call *call)
 {
@@ -527,8 +541,7 @@ hosted_start(struct call *call)
         hosted->idle.wait_ms = 0;
     }
     if (hosted->batch.partition_count > 0)
-        hosted->batch.journal =
-            commit_driver_journal(&call->session->server->commits, call->request.group);
+        term_lend(call->session->server, call->request.group, &hosted->batch);
     if (rc == FTK_OK)
         rc = host->submit_for != NULL
                  ? host->submit_for(host->context, &hosted->job, hosted->task.owner)
@@ -541,6 +554,7 @@ hosted_start(struct call *call)
     handle_release(hosted);
     ftk_buffer_release(&hosted->deferred);
     batch_journal_release(hosted->batch.journal);
+    row_locks_release(hosted->batch.rows.table);
     hosted_done(&hosted->job);
 }
 
@@ -792,9 +806,9 @@ hosted_build(const struct command *command, const struct target *target, struct 
         hosted->batch.has_older_member = node_has_older_member(command->server->options.node);
         hosted->batch.await = host->await;
         hosted->batch.wall_us = host->wall_us(host->context);
-        hosted->batch.group = target->group;
+        hosted->batch.rows.now_ms = command->server->now_ms;
         if (server__right_on(command->session, users_span(target->name.database)) >= USERS_WRITE)
-            hosted->batch.reservations = &command->server->reservations;
+            hosted->batch.rows.client = server__row_client(command->session, &hosted->client);
     }
     for (size_t n = 0; n < count; n++)
         hosted->arguments[n] = server__span_copy(bytes, command->arguments[2 + n].bytes);
@@ -827,12 +841,17 @@ finish_defer(struct command *command, uint32_t group, const struct batch *batch)
     struct server *server = command->server;
     struct batch_pending part;
     struct ftk_span votes;
+    const bool has_committed = batch_may_finish_later(batch, &part);
+    struct row_locks *locks =
+        has_committed ? commit_driver_row_locks(&server->commits, group) : NULL;
 
+    if (locks != NULL) /* the part's own locks still keep readers away */
+        row_locks_part_leave(locks, part.serial);
     if (!batch->writes && batch->partition_count > 0)
         commit_driver_hurry(&server->commits, group);
     if (batch_renews(batch, &votes))
         commit_driver_renew(&server->commits, group, votes, server->now_ms);
-    else if (!batch_may_finish_later(batch, &part) || server__holding(server, group).delays ||
+    else if (!has_committed || server__holding(server, group).delays ||
              !commit_driver_defer(&server->commits, group, part, server->now_ms))
         return false;
     resp_array(command->out, 1);

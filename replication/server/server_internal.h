@@ -6,7 +6,6 @@
 #ifndef REPLICATION_SERVER_INTERNAL_H
 #define REPLICATION_SERVER_INTERNAL_H
 
-#include "batch/batch_reserve.h"
 #include "ftk/random.h"
 #include "protocol/resp/resp_parse.h"
 #include "protocol/resp/resp_write.h"
@@ -262,7 +261,6 @@ struct server {
     uint64_t cursors_watch_ms;
     struct schema_driver schemas;
     struct commit_driver commits;
-    struct batch_reservations reservations;
     struct split_driver splits;
     struct server_counts counts;
     struct latency latency;

@@ -19,6 +19,7 @@
 #include "sql/read/sql_shapes.h"
 #include "sql/read/sql_unconverted.h"
 #include "sql/sql_assert.h"
+#include "sql/sql_for_update.h"
 
 enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
 enum {
@@ -460,6 +461,8 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
         if (ties > 0)
             SQL_TRY(sql_seek_select(plan, ties));
         rc = ties_leave(cursor, query_begin(cursor, SQL_FOR_ROWS));
+        if (rc == KILN_OK && cursor->left == 0)
+            sql_miss_report(plan);
     }
 out:
     return rc;

@@ -21,6 +21,7 @@
 
 #include "sql/parse/sql_sources.h"
 #include "sql/read/sql_foreign.h"
+#include "sql/sql_for_update.h"
 
 enum { FIRST_BATCH_ROWS_MAX = 1024, SHORT_RUN_ROWS = 64 };
 enum { PROBE_ROWS = 2 }; /* a driver that wants one row may read one ahead */
@@ -369,6 +370,8 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
             return false;
         }
     }
+    if (sql->pinned && sql_misses_are_watched()) /* only a cursor reports them */
+        return false;
     if (sql->has_temp_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
     bool ready = !sql_direct_is_stale(direct) && (direct->query != NULL || query_compile(direct));

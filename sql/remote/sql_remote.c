@@ -5,6 +5,7 @@
  * Every read of records first asks the remote (sql_partitions.h) for a superset of those that it
  * may see.  The rest of this folder then runs as on any database.
  */
+#include "sql/sql_for_update.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
@@ -78,8 +79,8 @@ first_of(const struct sql_plan *plan, uint64_t limit)
     return first;
 }
 
-kiln_status
-sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit)
+struct sql_filter
+sql_filter_of(const struct sql_plan *plan, uint64_t limit)
 {
     struct sql_filter filter = {.first = first_of(plan, limit)};
 
@@ -101,6 +102,14 @@ sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit)
         }
         filter.count++;
     }
+    return filter;
+}
+
+kiln_status
+sql_remote_fetch_run(const struct sql_plan *plan, uint64_t limit)
+{
+    const struct sql_filter filter = sql_filter_of(plan, limit);
+
     return fetch(plan->table, &filter, SQL_NEED_ROWS);
 }
 
@@ -156,7 +165,8 @@ sql_remote_fetch_conflicts(struct sql_row *row)
                     (row->write != NULL && row->write->upsert_count > 0);
     enum sql_need need = resolves ? SQL_NEED_ROWS : SQL_NEED_UNIQUE;
     struct sql_filter filter = {
-        1, .matches = {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)row->id}}}};
+        1, .matches = {{.op = KILN_OP_EQ, .value = {KILN_INT, .integer = (int64_t)row->id}}},
+        .is_stored_key = true};
     kiln_status rc = row->claims_id ? fetch(row->table, &filter, need) : KILN_OK;
 
     for (uint32_t i = 0; i < row->rules->unique_count && rc == KILN_OK; i++)

@@ -13,6 +13,20 @@ replayed_and_staged_transactions_are_strictly_serializable(void)
                               getenv("KILN_TEST_LONG") != NULL ? 1000 : test_rounds(20)));
 }
 
+static void
+two_holders_of_a_row_never_both_commit(void)
+{
+    const uint64_t seeds = getenv("KILN_TEST_LONG") != NULL ? 300 : test_rounds(10);
+    struct sim_totals totals = {0};
+
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
+        struct sim_plan plan = sim_plan_holders(seed);
+
+        REQUIRE(sim_run(&plan, &totals));
+    }
+    CHECK(totals.counters[SIM_HOLDS] > 5 * seeds);
+}
+
 /* Half of their statements return the balance, which a replay alone cannot repeat. */
 static void
 transactions_on_the_same_rows_all_commit(void)
@@ -39,8 +53,10 @@ concurrent_transactions_on_replicas_are_serializable(void)
         CHECK(sim_run(&plan, &totals));
     }
     CHECK(totals.counters[SIM_BANK_SQL_COMMITS] > seeds);
+    CHECK(totals.counters[SIM_HOLDS] > seeds);
 }
 
 TEST_MAIN("cluster_sql_seeds", TEST(replayed_and_staged_transactions_are_strictly_serializable),
+          TEST(two_holders_of_a_row_never_both_commit),
           TEST(transactions_on_the_same_rows_all_commit),
           TEST(concurrent_transactions_on_replicas_are_serializable))

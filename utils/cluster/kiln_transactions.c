@@ -18,17 +18,11 @@
 #define DIGITS "0123456789"
 
 /* Each is a title, and the member of a transaction that it shows. */
-static const char *const columns[][2] = {{"id", "id"},
-                                         {"database", "database"},
-                                         {"user", "user"},
-                                         {"address", "address"},
-                                         {"kind", "kind"},
-                                         {"age", "age_ms"},
-                                         {"state", "state"},
-                                         {"for", "state_ms"},
-                                         {"lock", "holds_lock"},
-                                         {"waits for", "waits_for"},
-                                         {"statement", "statement"}};
+static const char *const columns[][2] = {
+    {"id", "id"},           {"database", "database"},   {"user", "user"},
+    {"address", "address"}, {"kind", "kind"},           {"age", "age_ms"},
+    {"state", "state"},     {"for", "state_ms"},        {"lock", "holds_lock"},
+    {"rows", "holds_rows"}, {"waits for", "waits_for"}, {"statement", "statement"}};
 
 /* Without a transaction, it adds the header. */
 static void

@@ -9,18 +9,16 @@
 #include "utils/kilnd/kilnd_concurrent.h"
 
 #include "batch/batch_sql_session.h"
-#include "client/sql/client_sql_workspace.h"
+#include "client/sql/client_sql_locks.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
+#include "replication/server/activity.h"
 #include "sql/sql_classify.h"
-
-#define FOR_UPDATE "/* kiln: FOR UPDATE */" /* as the ORMs' dialects write that clause */
 
 enum {
     BYTES_MAX = 256 << 20,
     NODE_BYTES_MAX = 1 << 30,
     SMALL_BYTES = 256 << 10, /* so much is never refused, and leaves a workspace that is kept */
-    TURNS_MAX = 8,           /* of one statement, which may find another row in each run */
 };
 
 /* It stays with its connection, so the next transaction finds its statements compiled. */
@@ -28,14 +26,16 @@ struct client_concurrent {
     struct workspace_base base;
     struct client_workspace *workspace; /* NULL before the first write */
     struct client_workspace direct;     /* it only stands for the base */
-    struct client_call call;            /* without a client; it limits the wait for a turn */
+    struct client_call call;            /* without a client; it limits the wait for a lock */
     struct client_sql_history history;
+    struct client_locks locks;
 
     enum { ORDINARY, OPEN, FAILED } state;
     struct ftk_error failure;
     char opener[SQL_NAME_BYTES]; /* the savepoint that has begun the transaction */
     bool has_opener, has_savepoints;
     bool is_counted;    /* in batch_sql_shared.workspaces */
+    bool is_spent;      /* its workspace was large, and is not kept */
     bool names_changes; /* the running statement may read a changed table */
 };
 
@@ -53,17 +53,19 @@ base_bytes_left(const struct workspace_base *base)
     return most > base->bytes ? most - base->bytes : 0;
 }
 
+static void
+base_bytes_add(struct workspace_base *base, uint64_t bytes)
+{
+    base->bytes += bytes;
+    node_bytes += bytes;
+}
+
 static ftk_status
 base_charge(struct workspace_base *base, uint64_t bytes)
 {
     if (bytes > base_bytes_left(base))
-        return FTK_FAIL(
-            FTK_TOOBIG,
-            "a concurrent transaction may hold %d MiB of rows and statements, and all of "
-            "a node %d MiB; commit more often, or use BEGIN EXCLUSIVE",
-            BYTES_MAX >> 20, NODE_BYTES_MAX >> 20);
-    base->bytes += bytes;
-    node_bytes += bytes;
+        return FTK_FAIL(FTK_TOOBIG, "the concurrent transaction has reached its limit on memory");
+    base_bytes_add(base, bytes);
     return FTK_OK;
 }
 
@@ -118,19 +120,28 @@ base_status(struct client_concurrent *txn, kiln_status status)
     return client_sql_status(&txn->direct.reading, txn->direct.sql, status);
 }
 
-/* The turns last until here, so that the next in line sees the commit. */
+static void
+locks_release(struct client_concurrent *txn)
+{
+    row_locks_writer_end(txn->locks.table, &txn->locks.writer);
+    (void)client_locks_release(&txn->direct, false);
+    client_locks_reset(&txn->locks);
+    activity_rows_note(false);
+}
+
+/* The row locks last until here, so that the next holder sees the commit. */
 static void
 txn_end(struct client_concurrent *txn, bool closes)
 {
     struct batch_step *step = &txn->base.step;
 
+    locks_release(txn);
     if (txn->is_counted) {
-        client_sql_reservations_release(txn->workspace, false);
         client_workspace_end(txn->workspace);
         ftk_buffer_release(&txn->workspace->kept.keys);
         txn->base.connection->shared->workspaces--;
     }
-    if (closes || txn->base.bytes > SMALL_BYTES) {
+    if (closes || txn->base.bytes > SMALL_BYTES || txn->is_spent) {
         client_workspaces_free(txn->workspace);
         txn->workspace = NULL;
         ftk_buffer_release(&step->items);
@@ -141,9 +152,12 @@ txn_end(struct client_concurrent *txn, bool closes)
     step->txn = NULL;
     txn->base.shown = 0;
     txn->state = ORDINARY;
-    txn->is_counted = txn->history.is_broken = false;
-    if (closes)
-        ftk_free(txn);
+    txn->is_counted = txn->is_spent = txn->history.is_broken = false;
+    if (!closes)
+        return;
+    client_locks_close(&txn->locks);
+    kiln_record_free(step->records[0]);
+    ftk_free(txn);
 }
 
 /* Unless it `ends`, it stays open and fails, so that its later statements cannot commit alone. */
@@ -152,6 +166,7 @@ txn_fail(struct client_concurrent *txn, ftk_status status, bool ends)
 {
     if (status == FTK_STATE || status == FTK_CONFLICT)
         status = client_workspace_conflict("rows that it has read");
+    status = client_locks_status(&txn->locks, status);
     ftk_error_copy(&txn->failure, status);
     /* The first waits for the commits that were read, so that a repetition sees them. */
     if (kiln_sql_exec(txn->direct.sql, "ROLLBACK") != KILN_OK)
@@ -188,31 +203,53 @@ begin_take(const struct batch_sql_request *request, char *text, struct sql_token
     return true;
 }
 
+/* Give the connection its struct client_concurrent. */
 static ftk_status
-txn_begin(struct batch_sql_session *session, const struct batch_sql_request *request,
-          struct sql_token verb, struct ftk_span values, struct workspace_result *result)
+txn_take(struct batch_sql_session *session, struct client_concurrent **txn_out)
 {
     struct batch_sql_connection *connection = session->connection;
     struct client_concurrent *txn;
     ftk_status rc;
 
-    if (kiln_sql_in_transaction(connection->sql))
-        return FTK_FAIL(FTK_INVALID, "cannot start a transaction within a transaction");
-    if (connection->concurrent == NULL)
+    FTK_TRY(FTK_CHECK(connection->shared != NULL));
+    if (connection->concurrent == NULL) {
         FTK_TRY(FTK_NEW(&connection->concurrent));
+        client_locks_init(&connection->concurrent->locks);
+    }
     connection->concurrent_end = txn_end;
-    txn = connection->concurrent;
-    FTK_TRY(FTK_CHECK(connection->shared != NULL && txn->base.bytes == 0 && !has_workspace(txn)));
+    *txn_out = txn = connection->concurrent;
     txn->base.connection = txn->direct.connection = connection;
     txn->base.step.db = session->client.db;
     txn->base.step.stop.canceled = session->canceled;
     txn->base.charge = base_charge;
     txn->base.refund = base_refund;
-    txn->base.bytes_left = base_bytes_left;
     txn->base.change_note = base_change_note;
     txn->direct.base = &txn->base;
     txn->direct.sql = connection->sql;
+    txn->direct.may_write = true;
     txn->direct.reading = (struct client_reading){&txn->call, .interrupted = true};
+    txn->direct.kept.locks = &txn->locks;
+    txn->locks.table = connection->shared->row_locks;
+    txn->locks.waits_note = activity_row_wait_note;
+    txn->locks.owner = activity_id() != 0 ? activity_id() : (uintptr_t)txn;
+    if (txn->base.step.records[0] == NULL)
+        FTK_TRY(kiln_record_new(&txn->base.step.records[0]));
+    rc = FTK_CHECK(txn->base.bytes == 0 && !has_workspace(txn));
+out:
+    return rc;
+}
+
+static ftk_status
+txn_begin(struct batch_sql_session *session, const struct batch_sql_request *request,
+          struct sql_token verb, struct ftk_span values, struct workspace_result *result)
+{
+    struct client_concurrent *txn;
+    ftk_status rc;
+
+    if (kiln_sql_in_transaction(session->connection->sql))
+        return FTK_FAIL(FTK_INVALID, "cannot start a transaction within a transaction");
+    FTK_TRY(txn_take(session, &txn));
+    txn->locks.txn.is_immediate = (request->settings & BATCH_SQL_IMMEDIATE) != 0;
     txn->history.is_resp2 = !request->resp3;
     if ((txn->has_savepoints = txn->has_opener = sql_token_is(verb, "SAVEPOINT")))
         (void)savepoint_name(verb, txn->opener);
@@ -234,9 +271,7 @@ workspace_begin(struct client_concurrent *txn)
     workspace = txn->workspace;
     workspace->base = &txn->base;
     workspace->reading = txn->direct.reading;
-    workspace->kept.reservations.covers_reads = true;
-    workspace->kept.reservations.session = (uintptr_t)txn;
-    txn->base.step.records[0] = workspace->records[1];
+    workspace->kept.locks = &txn->locks;
     txn->base.connection->shared->workspaces += !txn->is_counted;
     txn->is_counted = true;
     FTK_TRY(client_workspace_begin_on_base(workspace));
@@ -349,6 +384,10 @@ txn_lock(struct client_concurrent *txn, bool copies)
         if (rc == FTK_OK)
             rc = journal_repeat(workspace);
     } else {
+        const bool is_large = txn->base.bytes > SMALL_BYTES;
+
+        base_refund(&txn->base, txn->base.bytes); /* the replay must not meet the limit again */
+        txn->is_spent = is_large;
         workspace->txn.keys_used = 0;
         sql_keys_watch(txn->direct.sql, client_sql_key_choose, workspace);
         txn->history.has_same_rows = has_same_rows;
@@ -369,9 +408,9 @@ change_want(void *context, kiln_container container, uint64_t id)
     struct client_concurrent *txn = context;
 
     txn->names_changes = true;
-    if (txn->base.shown >> container % 64 & 1) /* it has had its turn */
+    if (txn->base.shown >> container % 64 & 1) /* its rows are locked */
         return FTK_ANSWER(FTK_EXISTS, "the program has had values of this table");
-    client_sql_reservation_want(txn->workspace, container, id);
+    client_locks_want_change(txn->workspace, container, id);
     return FTK_OK;
 }
 
@@ -386,16 +425,26 @@ table_show(void *context, kiln_container container)
     txn->base.shown |= container != 0 ? UINT64_C(1) << container % 64 : UINT64_MAX;
 }
 
-/* A row has changed before its turn came.  Replay the transaction on the newest snapshot. */
+static ftk_status
+snapshot_take(struct client_concurrent *txn)
+{
+    txn->locks.snapshot_clock = row_locks_clock(txn->locks.table);
+    return base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn));
+}
+
+/* A row has changed before its lock was granted.  Replay the transaction on the newest snapshot. */
 static ftk_status
 snapshot_renew(struct client_concurrent *txn)
 {
+    const bool had_workspace = has_workspace(txn);
     ftk_status rc;
 
-    client_workspace_end(txn->workspace);
+    if (had_workspace)
+        client_workspace_end(txn->workspace);
     base_refund(&txn->base, txn->base.bytes - txn->history.statements.size);
-    FTK_TRY(base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn)));
-    FTK_TRY(workspace_begin(txn));
+    FTK_TRY(snapshot_take(txn));
+    if (had_workspace)
+        FTK_TRY(workspace_begin(txn));
     rc = history_repeat(txn, txn->workspace);
 out:
     if (rc == FTK_OK || rc == FTK_CANCELED)
@@ -403,36 +452,99 @@ out:
     return FTK_ANSWER(FTK_CONFLICT, "the transaction cannot be replayed on the newest rows");
 }
 
-/* *status_out is the statement's own.  After an error, the workspace is of no further use. */
+static struct client_workspace *
+place_of(struct client_concurrent *txn)
+{
+    return txn->names_changes ? txn->workspace : &txn->direct;
+}
+
+/* Take the wanted locks, and move to a snapshot that has their rows' newest state. */
+static ftk_status
+locks_take(struct client_concurrent *txn, bool *was_stale_out)
+{
+    const ftk_status rc = client_locks_take(place_of(txn), was_stale_out);
+
+    return rc == FTK_OK && *was_stale_out ? snapshot_renew(txn) : rc;
+}
+
+static ftk_status
+change_lock(void *context, kiln_container container, uint64_t id)
+{
+    client_locks_want_change(context, container, id);
+    return FTK_OK;
+}
+
+/* The changes so far may need their locks now.  All do before FOR UPDATE, to keep their order. */
+static ftk_status
+statement_prepare(struct client_concurrent *txn, const char *text, bool queries)
+{
+    ftk_status rc = FTK_OK;
+
+    txn->names_changes = !queries;
+    if (!queries && !has_workspace(txn))
+        FTK_TRY(workspace_begin(txn));
+    if (has_workspace(txn) && strstr(text, SQL_FOR_UPDATE) != NULL)
+        FTK_TRY(client_sql_changes_each(txn->workspace, 0, change_lock, txn->workspace));
+    if ((queries || sql_contains(text, "RETURNING")) && !sql_token_is(sql_token_at(text), "PRAGMA"))
+        sql_tables_named(txn->direct.sql, text, table_show, txn);
+    rc = locks_take(txn, &(bool){false});
+out:
+    return rc;
+}
+
+/* Run the statement until its locks are held, and its rows are current. */
+static ftk_status
+statement_settle(struct client_concurrent *txn, const char *text, struct ftk_span values,
+                 struct workspace_result *result, ftk_status *status_out)
+{
+    ftk_status rc = FTK_OK;
+
+    for (bool repeats = true; repeats;) {
+        struct client_workspace *place = place_of(txn);
+
+        sql_counters_set(place->sql, sql_counters_get(txn->direct.sql));
+        if ((*status_out = client_sql_locking_run(&txn->history, place, text, values, result)) !=
+            FTK_OK)
+            break;
+        if (txn->locks.needs_fetches && !txn->names_changes) {
+            txn->names_changes = true;
+            FTK_TRY(has_workspace(txn) ? FTK_OK : workspace_begin(txn));
+        } else if ((rc = locks_take(txn, &repeats)) == FTK_FAILED) {
+            *status_out = rc;
+            rc = FTK_OK;
+            break;
+        }
+        FTK_TRY(rc);
+    }
+out:
+    return rc;
+}
+
+/* *status_out is the statement's own.  After an error, the workspace is of no further use.
+ * errors: FTK_UNSUPPORTED or FTK_TOOBIG (it needs the writer lock), and others. */
 static ftk_status
 statement_run(struct client_concurrent *txn, const char *text, struct ftk_span values, bool queries,
               struct workspace_result *result, ftk_status *status_out)
 {
-    const bool takes_turns = !queries || strstr(text, FOR_UPDATE) != NULL;
     const size_t history_bytes = txn->history.statements.size;
-    struct client_workspace *place = &txn->direct;
-    ftk_status rc = FTK_OK;
+    struct client_locks *locks = &txn->locks;
+    ftk_status rc;
 
-    txn->names_changes = takes_turns;
-    if (takes_turns && !has_workspace(txn))
-        FTK_TRY(workspace_begin(txn));
-    if (has_workspace(txn))
-        txn->workspace->txn.wanted_count = 0;
-    if ((queries || sql_contains(text, "RETURNING")) && !sql_token_is(sql_token_at(text), "PRAGMA"))
-        sql_tables_named(txn->direct.sql, text, table_show, txn);
-    place = txn->names_changes ? txn->workspace : place;
-    bool is_stale = txn->names_changes && client_sql_reserve(place);
+    if (strlen(text) + values.size > base_bytes_left(&txn->base))
+        return FTK_ANSWER(FTK_TOOBIG, "the statement is too large for a workspace");
+    FTK_TRY(statement_prepare(txn, text, queries));
+    FTK_TRY(statement_settle(txn, text, values, result, status_out));
+    struct client_workspace *place = place_of(txn);
 
-    for (uint32_t turns = 0; turns == 0 || is_stale; turns++) {
-        if (is_stale)
-            FTK_TRY(snapshot_renew(txn));
-        sql_counters_set(place->sql, sql_counters_get(txn->direct.sql));
-        *status_out = client_sql_history_run(&txn->history, place, text, values, result);
-        is_stale =
-            *status_out == FTK_OK && takes_turns && turns < TURNS_MAX && client_sql_reserve(place);
+    if (*status_out == FTK_FAILED && queries && !locks->txn.has_failed) {
+        batch_sql_result_clear(result);
+        *status_out = client_locks_status(locks, FTK_FAILED);
+        goto out;
     }
     if (!client_sql_is_repeatable(*status_out)) { /* only a direct one has left no trace */
-        rc = txn->names_changes ? *status_out : FTK_OK;
+        const bool ends = *status_out == FTK_FAILED || *status_out == FTK_TOOBIG;
+
+        rc = ends || txn->names_changes ? *status_out : FTK_OK;
         goto out;
     }
     sql_counters_set(txn->direct.sql, sql_counters_get(place->sql));
@@ -440,11 +552,60 @@ statement_run(struct client_concurrent *txn, const char *text, struct ftk_span v
         (void)txn_fail(txn, *status_out, true);
         goto out;
     }
-    client_sql_history_add(&txn->history, place, text, values, *status_out, result);
-    rc = txn->history.is_broken
-             ? FTK_FAIL(FTK_NOMEM, "out of memory for the transaction's statements")
-             : base_charge(&txn->base, txn->history.statements.size - history_bytes);
+    locks->txn.has_promised |= *status_out == FTK_OK && strstr(text, SQL_FOR_UPDATE) != NULL;
+    client_sql_history_add(&txn->history, place, client_locks_text(locks, text), values,
+                           *status_out, result);
+    if (txn->history.is_broken)
+        FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for the transaction's statements"));
+    base_bytes_add(&txn->base, txn->history.statements.size - history_bytes);
 out:
+    client_locks_statement_end(locks);
+    activity_rows_note(locks->txn.held_count > 0);
+    return rc;
+}
+
+/* ---- the commit ---- */
+
+static ftk_status
+change_admit(void *context, kiln_container container, uint64_t id)
+{
+    struct client_concurrent *txn = context;
+    struct client_locks *locks = &txn->locks;
+    const struct row_asker asker = {locks->owner, .now_ms = client__now_ms()};
+    struct lock_wanted wanted = {{id, container, false}, .mode = ROW_WAIT};
+
+    if (row_locks_admit(locks->table, &locks->writer, &asker, wanted.key))
+        return FTK_OK;
+    row_locks_writer_end(locks->table, &locks->writer); /* no lock may wait for one that waits */
+    ftk_status rc = client_call_check(&txn->call);
+
+    if (rc == FTK_OK)
+        rc = client_locks_take_some(txn->workspace, &wanted, 1, &(bool){false});
+    return rc == FTK_OK ? FTK_ANSWER(FTK_EXISTS, "the admission must begin again") : rc;
+}
+
+/* Wait until no other transaction holds the lock of a changed row. */
+static ftk_status
+changes_admit(struct client_concurrent *txn)
+{
+    ftk_status rc;
+
+    if (!has_workspace(txn))
+        return FTK_OK;
+    do
+        rc = client_sql_changes_each(txn->workspace, 0, change_admit, txn);
+    while (rc == FTK_EXISTS);
+    return rc;
+}
+
+/* Without changes, only the commit of an empty writer shows that this node has led until now. */
+static ftk_status
+locks_prove(struct client_concurrent *txn)
+{
+    const ftk_status rc = base_status(txn, sql_base_lock(txn->direct.sql, &txn->base.step.txn));
+
+    if (rc == FTK_OK)
+        txn->state = ORDINARY;
     return rc;
 }
 
@@ -465,6 +626,19 @@ needs_lock(struct sql_token verb)
         name = sql_token_after(sql_token_after(name));
     return !sql_token_among(name, lists) &&
            (strpbrk(verb.text, "=(") != NULL || sql_contains(verb.text, "check"));
+}
+
+/* As in SQLite, a COMMIT that has timed out on a lock can be repeated. */
+static enum batch_sql_route
+failure_answer(struct client_concurrent *txn, ftk_status status, bool commits,
+               ftk_status *status_out)
+{
+    const bool may_repeat = commits && txn->state == OPEN;
+
+    row_locks_writer_end(txn->locks.table, &txn->locks.writer);
+    if ((*status_out = client_locks_status(&txn->locks, status)) != FTK_TIMEOUT || !may_repeat)
+        *status_out = txn_fail(txn, status, commits);
+    return BATCH_SQL_ANSWERED;
 }
 
 static enum batch_sql_route
@@ -490,16 +664,18 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
                        txn->failure.text);
         return BATCH_SQL_ANSWERED;
     }
-    if (commits && (!has_workspace(txn) || txn->workspace->txn.changes == 0))
+    const bool has_changes = has_workspace(txn) && txn->workspace->txn.changes > 0;
+
+    if (commits && !has_changes && !txn->locks.txn.has_promised)
         return BATCH_SQL_ORDINARY; /* rule 1 */
     if (txn->base.step.txn == NULL)
-        rc = base_status(txn, sql_base_read(txn->direct.sql, &txn->base.step.txn));
+        rc = snapshot_take(txn);
     if (rc == FTK_OK && !commits && !names_opener && !needs_lock(verb)) {
         txn->has_savepoints |= saves;
         rc = statement_run(txn, text, values, kind == KILN_SQL_READS && !saves, result, status_out);
         if (rc == FTK_OK)
             return BATCH_SQL_ANSWERED;
-        rc = rc == FTK_UNSUPPORTED ? FTK_OK : rc;
+        rc = rc == FTK_UNSUPPORTED || rc == FTK_TOOBIG ? FTK_OK : rc;
         copies = false;
     } else if (rc == FTK_OK && has_workspace(txn)) {
         /* As in SQLite, a violated deferred foreign key leaves the transaction open. */
@@ -508,12 +684,63 @@ open_route(struct client_concurrent *txn, const char *text, struct sql_token ver
         copies &= *status_out == FTK_OK;
     }
     batch_sql_result_clear(result);
-    if (rc == FTK_OK && (rc = txn_lock(txn, copies)) == FTK_OK)
-        return BATCH_SQL_LOCKED;
-    /* As in SQLite, a COMMIT that has timed out on the writer lock can be repeated. */
-    *status_out =
-        rc == FTK_TIMEOUT && commits && txn->state == OPEN ? rc : txn_fail(txn, rc, commits);
-    return BATCH_SQL_ANSWERED;
+    if (rc == FTK_OK)
+        rc = changes_admit(txn);
+    if (rc == FTK_OK)
+        rc = commits && !has_changes ? locks_prove(txn) : txn_lock(txn, copies);
+    return rc == FTK_OK ? BATCH_SQL_LOCKED : failure_answer(txn, rc, commits, status_out);
+}
+
+static struct client_call
+call_of(const struct batch_sql_session *session, const struct batch_sql_request *request)
+{
+    return (struct client_call){.deadline_ms = client__now_ms() + request->wait_ms,
+                                .canceled = session->canceled};
+}
+
+/*
+ * A write outside a transaction runs under the writer lock, where it cannot wait for a row.  So
+ * while any row is locked, it is first tried in a workspace, to take the locks that it will need.
+ */
+static enum batch_sql_route
+alone_route(struct batch_sql_session *session, const struct batch_sql_request *request,
+            const char *text, struct workspace_result *result, ftk_status *status_out)
+{
+    struct client_concurrent *txn;
+    ftk_status rc, own;
+
+    FTK_TRY(txn_take(session, &txn));
+    if (row_locks_admit_all(txn->locks.table, &txn->locks.writer))
+        goto out;
+    const struct sql_counters counters = sql_counters_get(txn->direct.sql);
+
+    txn->call = call_of(session, request);
+    txn->has_opener = false;
+    txn->base.shown = UINT64_MAX;
+    FTK_TRY(base_status(txn, kiln_sql_exec(txn->direct.sql, "BEGIN")));
+    if ((rc = snapshot_take(txn)) == FTK_OK)
+        rc = statement_run(txn, text, request->values, false, result, &own);
+    rc = rc == FTK_FAILED ? client_locks_status(&txn->locks, rc) : FTK_OK;
+    const struct ftk_error error = *ftk_error_last();
+
+    (void)sqlite3_exec(kiln_sql_sqlite(txn->direct.sql), "ROLLBACK", NULL, NULL, NULL);
+    ftk_error_set(&error);
+    sql_counters_set(txn->direct.sql, counters);
+    batch_sql_result_clear(result);
+    txn->state = ORDINARY;
+out:
+    *status_out = rc;
+    return rc == FTK_OK ? BATCH_SQL_ORDINARY : BATCH_SQL_ANSWERED;
+}
+
+static bool
+writes_alone(const struct batch_sql_request *request, const char *text)
+{
+    static const char *const verbs[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", NULL};
+
+    if ((request->settings & BATCH_SQL_CONCURRENT) == 0 || !request->writes)
+        return false;
+    return !request->script.is_given && sql_token_among(sql_token_verb(text), verbs);
 }
 
 bool
@@ -521,6 +748,13 @@ kilnd_concurrent_is_open(const struct batch_sql_session *session)
 {
     return session->connection != NULL && session->connection->concurrent != NULL &&
            session->connection->concurrent->state != ORDINARY;
+}
+
+bool
+kilnd_concurrent_holds_rows(const struct batch_sql_session *session)
+{
+    return kilnd_concurrent_is_open(session) &&
+           session->connection->concurrent->locks.txn.held_count > 0;
 }
 
 enum batch_sql_route
@@ -555,11 +789,12 @@ kilnd_concurrent_route(struct batch_sql_session *session, const struct batch_sql
     } else if (is_open && *session->full && sql_statement_adds(text)) {
         *status_out = FTK_FAIL(FTK_NOSPACE, BATCH_NO_ROOM);
     } else if (is_open) {
-        txn->call = (struct client_call){.deadline_ms = client__now_ms() + request->wait_ms,
-                                         .canceled = session->canceled};
+        txn->call = call_of(session, request);
         route = open_route(txn, text, verb, request->values, result, status_out);
     } else if (begin_take(request, text, verb)) {
         *status_out = txn_begin(session, request, verb, request->values, result);
+    } else if (writes_alone(request, text)) {
+        route = alone_route(session, request, text, result, status_out);
     } else {
         route = BATCH_SQL_ORDINARY;
     }

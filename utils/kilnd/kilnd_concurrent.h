@@ -9,4 +9,7 @@ batch_sql_router kilnd_concurrent_route; /* the session needs a pool */
 /* Has it a concurrent transaction that has not locked? */
 bool kilnd_concurrent_is_open(const struct batch_sql_session *session);
 
+/* Has its transaction row locks, for which others may wait? */
+bool kilnd_concurrent_holds_rows(const struct batch_sql_session *session);
+
 #endif

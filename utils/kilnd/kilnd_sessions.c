@@ -163,6 +163,7 @@ void
 kilnd__session_end(struct server_shell *shell)
 {
     batch_sql_session_end(&shell->sql);
+    shell->holds_rows = false;
     (void)transaction_count(shell);
 }
 
@@ -186,6 +187,7 @@ statement_run(struct server_shell *shell, const struct batch_sql_request *reques
 out:
     if (rc != FTK_OK) /* before the client learns of it, and begins again */
         kilnd__session_end(shell);
+    shell->holds_rows = kilnd_concurrent_holds_rows(&shell->sql);
     activity_finish(shell->activity, kind_of(shell), shell->sql.connection != NULL);
     return rc;
 }

@@ -21,7 +21,7 @@
 enum {
     OUTPUT_BYTES = 512 << 10, /* with so much output waiting, the command waits too */
     PIECE_BYTES = 64 << 10,
-    SILENCE_MS = 5000, /* of a client with heartbeats that has or awaits the writer lock */
+    SILENCE_MS = 5000, /* of a client with heartbeats that may block others */
     PARKED_MS = 1000,  /* that a thread waits for another session */
     PARKED_MAX = KILND_PLACES,
     /* With so many transactions at a writer lock, commits wait for theirs.  The last ones keep the
@@ -31,7 +31,7 @@ enum {
 
 static const struct shell_dismissal
     by_operator = {FTK_CANCELED, "an operator has canceled the transaction"},
-    by_silence = {FTK_TIMEOUT, "the client was silent for 5 seconds, and has lost the writer lock"},
+    by_silence = {FTK_TIMEOUT, "the client was silent for 5 seconds, and has lost its locks"},
     by_stop = {FTK_NOT_LEADER, "the node is stopping"};
 
 /* ---- the thread ---- */
@@ -474,7 +474,8 @@ shell_watch(struct server_shell *shell, uint64_t now_ms, uint32_t *led_inout)
     struct node *node = shell->shells->host->node;
     struct node_group_status status;
     const uint64_t heard_ns = shell->heard_ns;
-    const bool is_watched = shell->has_heartbeats && shell->locks && shell->dismissal == NULL;
+    const bool blocks_others = shell->locks || shell->holds_rows;
+    const bool is_watched = shell->has_heartbeats && blocks_others && shell->dismissal == NULL;
 
     if (shell->parked_ms != 0 && now_ms >= shell->parked_ms + PARKED_MS)
         thread_stop(shell);

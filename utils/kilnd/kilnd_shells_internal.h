@@ -39,6 +39,7 @@ struct server_shell {
     atomic_bool writing;      /* it has a request of the kind SHELL_WRITE */
     atomic_bool adding, full; /* as in struct batch_sql_session */
     atomic_bool locks;        /* as in struct batch_sql_session */
+    atomic_bool holds_rows;   /* its concurrent transaction has row locks */
     atomic_bool is_expected;  /* the node was told to expect its commit */
     struct kilnd_loan loan;
 

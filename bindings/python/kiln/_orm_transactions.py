@@ -11,7 +11,7 @@ run those queries again.  If the results are the same, the program might as well
 import functools
 import sqlite3
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, cast
 
 from . import _native as c
@@ -25,6 +25,17 @@ FOR_UPDATE, FOR_SHARE = " /* kiln: FOR UPDATE */", " /* kiln: FOR SHARE */"
 _QUERIES_MAX = 10_000
 _NEED_NO_TRANSACTION = (c.KILN_VERB_VACUUM, c.KILN_VERB_ATTACH, c.KILN_VERB_DETACH)
 _CHANGED = "another writer has changed what this transaction has read; roll back and repeat it"
+
+
+def for_update(nowait: bool, skip_locked: bool, tables: Iterable[str]) -> str:
+    """The whole clause.  `tables` has the quoted names or aliases after OF."""
+    names = ", ".join(tables)
+    text = FOR_UPDATE
+    if names and "*/" not in names:
+        text += f" /* kiln: OF {names} */"
+    if skip_locked:
+        return text + " /* kiln: SKIP LOCKED */"
+    return text + " /* kiln: NOWAIT */" if nowait else text
 
 
 def begin_text(connection: Connection, sql: str) -> str:

@@ -16,9 +16,10 @@ from sqlalchemy.dialects import registry
 from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.schema import DropTable
+from sqlalchemy.sql.util import surface_selectables_only
 
 from . import dbapi as _dbapi
-from ._orm_transactions import FOR_SHARE, FOR_UPDATE, Transactions
+from ._orm_transactions import FOR_SHARE, Transactions, for_update
 from ._secret import Secret
 
 # SQLAlchemy ignores unknown parameters, so those of SQLCipher would leave a database in plain.
@@ -42,7 +43,12 @@ def _drops_table(context: Any) -> bool:
 
 class _Compiler(SQLiteCompiler):
     def for_update_clause(self, select: Any, **keywords: Any) -> str:
-        return FOR_SHARE if select._for_update_arg.read else FOR_UPDATE
+        clause = select._for_update_arg
+        if clause.read:
+            return FOR_SHARE
+        tables = (self.process(table, ashint=True, use_schema=False, **keywords)
+                  for each in clause.of or () for table in surface_selectables_only(each))
+        return for_update(clause.nowait, clause.skip_locked, dict.fromkeys(tables))
 
 
 class KilnDialect(SQLiteDialect_pysqlite):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Test cases that run kilnd."""
 import importlib
+import json
 import os
 import subprocess
 import sys
@@ -33,9 +34,16 @@ class OneNode(Case):
     def database(self, url, partitions):
         """Create it for this test.  Returns its client."""
         client = self.enterContext(kiln.connect(url, timeout=120))
-        client.create(partitions=partitions, copies=1)
+        client.create(partitions=partitions, copies=min(partitions, 1))
         self.addCleanup(client.drop)
         return client
+
+    def locks_release(self):
+        """Take their row locks from the transactions on partitions, as an election does."""
+        command = [PROGRAMS + "kiln", "cluster", "transactions", self.address]
+        listed = json.loads(subprocess.check_output([*command, "--json"]))
+        for name in {row["id"] for row in listed if row["kind"] == "partition"}:
+            subprocess.run([*command, "--cancel", name], check=True, capture_output=True)
 
 
 class Nodes(Case):

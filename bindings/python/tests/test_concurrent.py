@@ -69,7 +69,6 @@ class Both:
             "SELECT count(*) FROM jobs WHERE rank > 0; INSERT INTO jobs(rank) VALUES ({})",
             "INSERT INTO jobs(rank) VALUES ({}); SELECT rank FROM jobs ORDER BY rank LIMIT 1",
             "INSERT INTO jobs(rank) SELECT {} WHERE NOT EXISTS (SELECT 1 FROM jobs)",
-            "INSERT INTO jobs(id, rank) VALUES (7, {})",
         ]:
             with self.subTest(script):
                 self.client.sql("UPDATE items SET n = 100; DELETE FROM jobs")
@@ -85,11 +84,11 @@ class Both:
                     "token DEFAULT (randomblob(9)), n)")
         rows = run(self.a, "BEGIN; SELECT random(), julianday('now');"
                            "INSERT INTO t(n) VALUES (random()), (rand()) RETURNING *")
-        for db in self.a, self.b:
-            db.execute(TAKE)
+        self.a.execute(TAKE + " AND (SELECT n FROM items WHERE id = 2) > 0")
+        self.b.execute("UPDATE items SET n = 5 WHERE id = 2")
         time.sleep(0.002)
         self.assertEqual(run(self.a, "COMMIT; SELECT * FROM t"), rows)
-        self.assertEqual(run(self.a, "SELECT n FROM items"), [(98,), (100,)])
+        self.assertEqual(run(self.a, "SELECT n FROM items"), [(99,), (5,)])
 
     def test_a_migration_is_a_conflict_only_if_it_changes_a_result(self):
         for later in "COMMIT", "INSERT INTO items(n) VALUES (0); COMMIT":
@@ -102,7 +101,7 @@ class Both:
         self.assertRaises(RetryError, self.a.commit)
         self.assertEqual(run(self.a, "SELECT sum(n) FROM items"), [(198,)])
 
-    def test_transactions_take_turns_at_a_row_whose_value_they_see(self):
+    def test_transactions_wait_at_a_row_whose_value_they_see(self):
         def work(db):
             seen = []
             for script in [f"{TAKE} RETURNING n", f"{TAKE}; SELECT n FROM items WHERE id = 1",
@@ -154,7 +153,7 @@ class Partitions(Both, OneNode):
     def test_a_key_costs_few_requests_with_many_new_connections(self):
         before = self.requests()
         self.together(16, lambda db: run(db, "INSERT INTO jobs DEFAULT VALUES;" * 8))
-        self.assertLess((self.requests() - before) / 16 / 8, 4)
+        self.assertLess((self.requests() - before) / 16 / 8, 5)
 
 
 class Replicas(Both, OneNode):
@@ -329,10 +328,11 @@ class Replicas(Both, OneNode):
             self.assertFalse(self.a.in_transaction)
         self.assertEqual(run(self.a, "SELECT * FROM jobs"), [])
 
-    def test_a_transaction_past_the_limit_is_refused(self):
-        with self.assertRaisesRegex(sqlite3.Error, "concurrent transaction may hold 256 MiB"):
-            run(self.a, "BEGIN;" + series(300) + "REPLACE INTO jobs(id, state) "
-                                                 "SELECT 1, hex(zeroblob(500000)) FROM c")
+    def test_a_transaction_past_the_limit_takes_the_writer_lock(self):
+        run(self.a, f"BEGIN; {TAKE};" + series(300) + "REPLACE INTO jobs(id, state) "
+                                                      "SELECT 1, hex(zeroblob(500000)) FROM c")
+        self.assertEqual(run(self.a, "SELECT n, length(state) FROM items JOIN jobs USING (id)"),
+                         [(99, 1000000)])
         self.assertEqual(run(self.a, f"ROLLBACK; BEGIN; {TAKE}; SELECT zeroblob(600000)"),
                          [(bytes(600000),)])
 

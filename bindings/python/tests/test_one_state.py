@@ -66,6 +66,7 @@ class Reads(OneNode):
         fill(self.client)
         ask = self.begin()
         ask("UPDATE accounts SET note = 'mine' WHERE id = 1")
+        self.locks_release()
         move(self.client, 1, 2)
         self.assertEqual(ask(TOTAL), [(1200,)])
         ask("COMMIT")

@@ -83,10 +83,12 @@ class PartitionKeys(OneNode):
         move = "UPDATE t SET k = ?2 WHERE k = ?1"
         for lost, won in ("ax", "ay"), ("bz", "cz"):
             first.execute("BEGIN").execute(move, tuple(lost))
+            self.locks_release()
             second.execute(move, tuple(won))
             self.assertRaises(kiln.dbapi.RetryError, first.commit)
             first.rollback()
         first.execute("BEGIN").execute(move, ("d", "w"))
+        self.locks_release()
         second.execute("UPDATE t SET n = 5 WHERE k = 'd'")
         first.commit()
         self.assertEqual(second.execute("SELECT * FROM t ORDER BY n").fetchall(),

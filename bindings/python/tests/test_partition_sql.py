@@ -365,6 +365,7 @@ class PartitionSql(OneNode):
                                 "INSERT INTO users(id, email) VALUES (1, 'a'), (5, 'b')")
                 for text in f"BEGIN; {read}; INSERT INTO log VALUES ('mine', 1)".split(";"):
                     ours.execute(text)
+                self.locks_release()
                 self.client.sql(change)
                 self.conflicts(ours, "COMMIT") if conflicts else ours.execute("COMMIT")
                 self.assertFalse(ours.in_transaction)

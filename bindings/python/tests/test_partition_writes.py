@@ -19,7 +19,7 @@ CREATE TABLE items(id INTEGER PRIMARY KEY, price INTEGER, n INTEGER CHECK (n >= 
 CREATE TABLE orders(id INTEGER PRIMARY KEY, who INTEGER CONSTRAINT partition_key NOT NULL,
                     item INTEGER REFERENCES items, seen INTEGER);
 """
-TURN_SECONDS = 1
+WEAK_SECONDS = 1
 TAKE = "UPDATE items SET n = n - 1 WHERE id = 1 AND n > 0"
 COUNTING = "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT {})"
 
@@ -45,14 +45,17 @@ class PartitionWrites(OneNode):
     def stock(self, n):
         self.client.sql(f"DELETE FROM orders; REPLACE INTO items VALUES (1, 5, {n})")
 
-    def commands(self):
+    def counter(self, name):
         host, port = self.address.split(":")
         with socket.create_connection((host, int(port))) as node:
             node.sendall(b"INFO stats\r\n")
             for line in node.makefile("rb"):
-                if line.startswith(b"total_commands_processed:"):
+                if line.startswith(name.encode() + b":"):
                     return int(line.split(b":")[1])
-        self.fail("the node does not count its commands")
+        self.fail(f"the node has no {name}")
+
+    def commands(self):
+        return self.counter("total_commands_processed")
 
     @contextlib.contextmanager
     def few_requests(self, rows):
@@ -109,20 +112,21 @@ class PartitionWrites(OneNode):
                 conflicts, seconds = [], []
                 self.stock(60)
                 self.assertEqual(sum(pool.map(buy, [order] * 16, range(16), clients)), 60)
-                # On a busy machine, a transaction can outlast its turn and meet the next one.
-                if max(seconds) < TURN_SECONDS:
+                # On a busy machine, one that reads first can outlast its weak lock.
+                if order is not reading or max(seconds) < WEAK_SECONDS:
                     self.assertEqual(conflicts, [])
                 self.assertEqual(self.rows("SELECT n, (SELECT count(*) FROM orders) FROM items"),
                                  [(0, 60)])
         self.assertEqual(self.rows("SELECT seen FROM orders ORDER BY 1"), [(n,) for n in range(60)])
 
-    def test_open_transactions_take_from_one_row(self):
+    def test_transactions_that_have_lost_their_locks_take_from_one_row(self):
         self.create(SHOP + "CREATE TRIGGER noted AFTER UPDATE ON items BEGIN "
                            "INSERT INTO orders(who, seen) VALUES (0, new.n); END")
         self.stock(3)
         clients = [self.connect() for _ in range(4)]
         for each in clients:
             self.assertEqual(each.execute(TAKE).rowcount, 1)
+            self.locks_release()
         for each in clients[:3]:
             each.commit()
         self.assertRaises(kiln.dbapi.RetryError, clients[3].commit)
@@ -148,6 +152,7 @@ class PartitionWrites(OneNode):
                 for text in texts:
                     with contextlib.suppress(sqlite3.IntegrityError):
                         db.execute(text).fetchall()
+                self.locks_release()
                 self.client.sql(TAKE)
                 if commits:
                     db.commit()
@@ -362,7 +367,7 @@ class PartitionWrites(OneNode):
         db = self.create("CREATE TABLE t(id INTEGER PRIMARY KEY, pad)")
         db.execute("BEGIN")
         db.execute(COUNTING.format(130) + "INSERT INTO t SELECT i, zeroblob(1 << 20) FROM c")
-        before = self.commands()
+        before = self.counter("total_net_input_bytes")
         self.assertRaisesRegex(sqlite3.DataError, "128 MiB", db.commit)
-        self.assertLessEqual(self.commands() - before, 2)
+        self.assertLess(self.counter("total_net_input_bytes") - before, 1 << 20)  # not one row
         self.assertEqual(self.rows("SELECT count(*) FROM t"), [(0,)])

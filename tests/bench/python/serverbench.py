@@ -28,7 +28,7 @@ from tpcc_transactions import Terminal
 Options = argparse.Namespace
 
 ROWS = ("select", "tpcc", "upsert")
-DELAY_ROWS = ("orders", "neighbours", "tpcc", "frozen", "trips")
+DELAY_ROWS = ("orders", "queue", "neighbours", "tpcc", "frozen", "trips")
 KEYS = 10_000  # of the table of `select`
 KNOWN_EMAILS = 200
 SELECT = "SELECT name, n FROM things WHERE id = ?"

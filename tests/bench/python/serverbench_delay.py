@@ -18,6 +18,7 @@ from servers import REQUESTS_PER_SECOND_MAX, Repeating, Server, in_turns
 from cluster_harness import COPIES, Partitioned, Relay, Replicated, process_cpu_seconds
 from cluster_peers import Postgres
 from clusterbench_systems import Failure, Node, resp_request, until
+from orm_jobs import jobs_check, jobs_fill, run_job
 from orm_orders import SPARE_PRODUCT, Shop, order, order_requests, shop_check, shop_fill
 from sqlalchemy import create_engine
 from tpcc_clients import Clients, check
@@ -188,9 +189,9 @@ class Bench:
                 elapsed, idle, relay = (b - a for a, b in zip(before, self.clocks()))
             figures.extend((rate, (os.cpu_count() or 1) - idle / elapsed, relay / elapsed))
 
-        is_order, perform, figures = requests[0][0] is order, Repeating(), list[float]()
-        seconds = self.options.seconds / (2 if is_order else 1)
-        clients = Clients((lambda: Shop(server)) if is_order else server.connect, requests, count,
+        has_orm, perform, figures = requests[0][0] in (order, run_job), Repeating(), list[float]()
+        seconds = self.options.seconds / (2 if has_orm else 1)
+        clients = Clients((lambda: Shop(server)) if has_orm else server.connect, requests, count,
                           perform)
         gc.freeze()  # or each client's collector would copy the pages of this process
         work = clients.run(measure)
@@ -208,6 +209,18 @@ class Bench:
                 turns = self.rounds(self.servers, lambda each, _: self.turn(each, requests, count))
                 turns_report(f"orders, {round_trip_ms} ms, {count} clients", turns,
                              (CONCURRENT, PEER), (SERIALIZABLE, PEER_SERIALIZABLE))
+
+    def row_queue(self) -> None:
+        requests: list[Request] = [(run_job, ())] * self.request_count()
+        databases = self.chosen(LOCKING, PEER).values()
+        for server in databases:
+            in_child(jobs_fill, server, len(requests) * self.options.rounds)
+        turns = self.rounds(self.chosen(LOCKING, CONCURRENT, PEER),
+                            lambda each, _: self.turn(each, requests, self.options.clients))
+        for server in databases:
+            in_child(jobs_check, server, self.committed[server.is_kiln]["run_job"])
+        turns_report(f"queue, {NEAR_MS} ms, {self.options.clients} clients", turns,
+                     (CONCURRENT, PEER))
 
     def row_neighbours(self) -> None:
         requests = order_requests(self.request_count())

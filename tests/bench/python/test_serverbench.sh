@@ -12,5 +12,5 @@ python3 -B "$KILN_SRC/tests/bench/python/serverbench.py" --dir servers --no-peer
 /usr/bin/python3 -B "$KILN_SRC/tests/bench/python/serverbench.py" --delay --dir servers --no-peers \
     --seconds 0.3 --rounds 1 --clients 1 --warehouses 1 --scale 0.005 --partitions 4 2 |
     tee delay.txt
-[ "$(cut -s -d: -f1 delay.txt | sort -u | wc -l)" -eq 12 ]
+[ "$(cut -s -d: -f1 delay.txt | sort -u | wc -l)" -eq 13 ]
 [ -z "$(ls servers)" ]

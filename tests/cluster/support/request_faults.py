@@ -205,7 +205,7 @@ def a_lost_request_is_repeated_and_its_late_original_is_refused() -> None:
     for link, request in filter(None, held):
         link.sendall(request)
         expect(link.recv(1000).removeprefix(b"+OK\r\n") or link.recv(1000),
-               "has lost the writer lock" if b"COMMIT" in request else "did not run now")
+               "has lost its locks" if b"COMMIT" in request else "did not run now")
     assert rows(url) == list(calls)
     expect(Client(node).ask("KILN.TXN", name, "DROPCOLLECTION", "kiln.retired"), "is reserved")
 

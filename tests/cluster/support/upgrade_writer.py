@@ -15,9 +15,12 @@ ACCOUNTS = 24
 
 
 def sql_transfer(db, tag):
-    """A unique value, a generated key and two rows that other writers change too."""
+    """A unique value, a generated key and two rows that other writers lock and change too."""
     payer, payee = sorted(random.sample(range(ACCOUNTS), 2))
     try:
+        if payer % 2:
+            db.execute("BEGIN IMMEDIATE")
+            db.execute("SELECT cents FROM accounts WHERE id = ? /* kiln: FOR UPDATE */", [payer])
         db.execute("UPDATE accounts SET cents = cents - 1 WHERE id = ?", [payer])
         db.execute("UPDATE accounts SET cents = cents + 1 WHERE id = ?", [payee])
         db.execute("INSERT INTO transfers(tag, payer, payee) VALUES (?, ?, ?) "

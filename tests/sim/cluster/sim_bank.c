@@ -152,6 +152,7 @@ release(struct sim *sim)
             ftk_buffer_release(&sim->bank->tellers[i].lists[list]);
     }
     ftk_buffer_release(&sim->bank->book);
+    ftk_buffer_release(&sim->bank->holds);
     ftk_free(sim->bank);
     release_partitioned(sim);
 }
@@ -223,6 +224,19 @@ sim_plan_clerks(uint64_t seed)
     struct sim_plan plan = sim_plan_bank(seed);
 
     plan.bank.clerks = true;
+    return plan;
+}
+
+/* A run outlasts the lease of a frozen holder. */
+struct sim_plan
+sim_plan_holders(uint64_t seed)
+{
+    struct sim_plan plan = sim_plan_clerks(seed);
+
+    plan.bank.holders = true;
+    plan.duration *= 3;
+    plan.fault_gap *= 2;
+    plan.bank.split_gap *= 3;
     return plan;
 }
 

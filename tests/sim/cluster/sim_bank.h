@@ -60,7 +60,8 @@ struct sim_split {
 struct sim_bank {
     struct sim_teller tellers[SIM_PROCESSES_MAX];
     uint64_t ids[SIM_ACCOUNTS_MAX];
-    struct ftk_buffer book; /* struct sim_txn */
+    struct ftk_buffer book;  /* struct sim_txn */
+    struct ftk_buffer holds; /* see sim_holds.h */
     struct sim_split split;
     int64_t repeated[SIM_REPEATED][3]; /* the ids that those requests have returned */
     bool is_open;                      /* the tellers begin new transactions */
@@ -108,6 +109,8 @@ uint64_t sim_teller_sending(struct sim_process *process, struct sim_host *to,
 /* ---- sim_clerks.c: transfers between two accounts ---- */
 
 bool sim_clerk_sql(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
+/* Lock an account FOR UPDATE, pause or freeze, and commit.  It may also transfer between others. */
+void sim_clerk_hold(struct sim_teller *teller, uint32_t account);
 /* Read the accounts one by one, from `first` on, and roll back. */
 void sim_clerk_audit(struct sim_teller *teller, uint32_t first);
 void sim_clerk_staged(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amount);
@@ -123,6 +126,7 @@ struct sim_plan sim_plan_bank(uint64_t seed);
 /* Without faults: requests with ids, a split, and the same requests again. */
 struct sim_plan sim_plan_repeats(void);
 struct sim_plan sim_plan_clerks(uint64_t seed);
+struct sim_plan sim_plan_holders(uint64_t seed);
 /* Without faults: all tellers use SQL on the same two accounts, and none may fail. */
 struct sim_plan sim_plan_hot_rows(void);
 

@@ -7,7 +7,9 @@
 #include "client/client_internal.h"
 #include "client/client_stage.h"
 #include "client/sql/client_sql_workspace.h"
+#include "sql/sql_for_update.h"
 #include "tests/sim/cluster/sim_bank.h"
+#include "tests/sim/cluster/sim_holds.h"
 
 struct transfer {
     struct sim_teller *teller;
@@ -124,12 +126,53 @@ sim_clerk_sql(struct sim_teller *teller, uint32_t from, uint32_t to, int64_t amo
 out:
     if ((succeeded = transfer_end(&transfer, rc)))
         sim_book_receipt(sim, transfer.number, receipt);
-    else if (sim_chance(sim, 2)) /* otherwise its reservations must expire */
+    else if (sim_chance(sim, 2)) /* otherwise its locks must expire */
         (void)statement_run(&transfer, "ROLLBACK");
     sim->counters[SIM_BANK_SQL_COMMITS] += succeeded;
     kiln_client_reply_free(transfer.reply);
     client_sql_session_close(transfer.session);
     return succeeded;
+}
+
+/* The locked account is not written, so only its lock keeps two holders from committing. */
+void
+sim_clerk_hold(struct sim_teller *teller, uint32_t account)
+{
+    static const char *const modes[] = {"", "/* kiln: NOWAIT */", "/* kiln: SKIP LOCKED */"};
+    struct sim *sim = teller->process.sim;
+    const bool writes = sim_chance(sim, 2), freezes = sim_chance(sim, 16);
+    const uint32_t last = sim->plan.bank.accounts - 1;
+    struct transfer transfer = writes ? transfer_begin(teller, 1 - account, last, 0)
+                                      : (struct transfer){teller, .number = sim_book_add(sim)};
+    struct sim_hold hold = {.row = account};
+    uint64_t receipt = 0;
+    ftk_status rc;
+
+    FTK_TRY(client_sql_session_open(true, &transfer.session));
+    FTK_TRY(statement_run(&transfer, "BEGIN"));
+    FTK_TRY(statement_run(&transfer, "SELECT n FROM item WHERE rowid = %" PRIu64 " %s %s",
+                          sim->bank->ids[account], SQL_FOR_UPDATE, modes[sim_below(sim, 3)]));
+    if (client_reply_find(transfer.reply, "rows")->count == 0)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "the account is locked"));
+    hold.begin = sim->now;
+    sim_process_sleep(&teller->process, freezes ? 7 * SIM_SECOND : sim_below(sim, 200 * SIM_MS));
+    if (writes) {
+        FTK_TRY(statement_run(&transfer, "INSERT INTO item(owner, n) VALUES (%u, %u)",
+                              sim_below(sim, 1u << 20), transfer.number));
+        receipt = (uint64_t)client_reply_find(transfer.reply, "last_id")->integer;
+        for (int side = 0; side < 2; side++)
+            FTK_TRY(account_update(&transfer, side, false));
+    }
+    hold.end = sim->now;
+    FTK_TRY(statement_run(&transfer, "COMMIT"));
+    sim_hold_add(sim, &sim->bank->holds, hold);
+out:
+    if (!transfer_end(&transfer, rc))
+        (void)statement_run(&transfer, "ROLLBACK");
+    else if (writes)
+        sim_book_receipt(sim, transfer.number, receipt);
+    kiln_client_reply_free(transfer.reply);
+    client_sql_session_close(transfer.session);
 }
 
 /* What it has read joins the serial order, even if a later statement fails. */

@@ -407,5 +407,6 @@ sim_database_close(struct sim *sim)
     ftk_buffer_release(&sim->database->versions);
     ftk_buffer_release(&sim->database->commits);
     ftk_buffer_release(&sim->database->receipts);
+    ftk_buffer_release(&sim->database->holds);
     ftk_free(sim->database);
 }

@@ -56,6 +56,7 @@ struct sim_database {
     struct ftk_buffer versions; /* by number */
     struct ftk_buffer commits;  /* by sequence */
     struct ftk_buffer receipts; /* see sim_sessions.c */
+    struct ftk_buffer holds;    /* see sim_holds.h */
     uint64_t committed;         /* the last sequence */
     uint64_t open_term;         /* of a transaction whose entries are partly committed; or 0 */
     uint32_t open_version;      /* of that transaction, in a shared database; 0: a task's step */

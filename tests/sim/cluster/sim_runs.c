@@ -545,5 +545,5 @@ sim_bank_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64
 bool
 sim_clerks_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last)
 {
-    return campaign(first, last, draw, SIM_BANK_SQL_COMMITS, SIM_COUNTERS);
+    return campaign(first, last, draw, SIM_BANK_SQL_COMMITS, SIM_HOLDS);
 }

@@ -10,7 +10,9 @@
 
 #include "batch/batch_sql_session.h"
 #include "client/client.h"
+#include "sql/sql_for_update.h"
 #include "tests/sim/cluster/sim_database.h"
+#include "tests/sim/cluster/sim_holds.h"
 #include "utils/kilnd/kilnd_concurrent.h"
 
 /* Write skew, a phantom, and lost updates of a value that was read, and of one that was not. */
@@ -73,6 +75,8 @@ tables_create(struct visit *visit)
         "CREATE TABLE counters(id INTEGER PRIMARY KEY, n INTEGER)",
         "INSERT INTO counters VALUES (1, 0), (2, 0)",
         "CREATE TABLE bookings(room INTEGER)",
+        "CREATE TABLE gates(id INTEGER PRIMARY KEY)",
+        "INSERT INTO gates VALUES (1)",
         "CREATE TABLE receipts(id INTEGER PRIMARY KEY AUTOINCREMENT, number INTEGER, counts)"};
 
     if (ask(visit, "SELECT count(*) FROM sqlite_master WHERE name = 'receipts'", 0) == 0)
@@ -145,6 +149,41 @@ transaction_run(struct visit *visit)
         sim_fail(sim, "transaction %u has the wrong receipt %" PRId64, other, found);
 }
 
+static uint64_t
+term_of(const struct visit *visit)
+{
+    struct node_group_status status = {0};
+    struct node *node = visit->program->host->node;
+
+    if (node != NULL && node_has_group(node, SIM_DATABASE))
+        node_group_status(node, SIM_DATABASE, &status);
+    return status.role == NODE_LEADER ? status.term : 0;
+}
+
+/* No transaction changes the gate, so only its lock keeps two holders from committing.  As kilnd
+ * does, it ends the session once its node knows that it has lost the lead. */
+static void
+gate_hold(struct visit *visit)
+{
+    struct sim *sim = visit->program->sim;
+    const uint64_t term = term_of(visit);
+
+    if (ask(visit, "SELECT count(*) FROM sqlite_master WHERE name = 'gates'", 0) == 0)
+        return;
+    ask(visit, "BEGIN CONCURRENT", 0);
+    if (ask(visit, "SELECT id FROM gates " SQL_FOR_UPDATE " /* kiln: SKIP LOCKED */", 0) == 0)
+        return;
+    struct sim_hold hold = {.begin = sim->now};
+
+    (void)sim_job_pause(visit->program->host, 1 + sim_below(sim, 4 * sim->plan.database.think));
+    hold.end = sim->now;
+    if (term == 0 || term != term_of(visit))
+        return;
+    ask(visit, "COMMIT", 0);
+    if (visit->status == FTK_OK)
+        sim_hold_add(sim, &sim->database->holds, hold);
+}
+
 static bool
 never_hold(void *context, kiln_db *db)
 {
@@ -165,6 +204,7 @@ sim_session_act(struct sim_program *program)
 
     FTK_ASSERT(batch_sql_pool_open(never_hold, NULL, &visit.session.client.pool) == FTK_OK);
     transaction_run(&visit);
+    gate_hold(&visit);
     batch_sql_session_end(&visit.session);
     batch_sql_pool_close(visit.session.client.pool);
     return visit.status == FTK_CONFLICT ? FTK_OK : visit.status;

@@ -62,7 +62,7 @@ sim_teller_sending(struct sim_process *process, struct sim_host *to, struct ftk_
     }
     if (sim->calm ||
         !(prepares || has_word(bytes, "DECIDE") || has_word(bytes, "FINISH") ||
-          has_word(bytes, "STAGE") || has_word(bytes, "RESERVE") ||
+          has_word(bytes, "STAGE") || has_word(bytes, "LOCK") ||
           has_word(bytes, "KILN.SNAPSHOT")) ||
         !sim_chance(sim, sim->plan.bank.aim))
         return 0;
@@ -470,7 +470,9 @@ sim_teller_work(struct sim_process *process)
     while (sim->bank->is_open) {
         if (teller->client == NULL)
             teller_connect(teller, (uint32_t)sim_spread(&sim->random, 400, 6400));
-        if (sim->plan.bank.clerks && !sim_chance(sim, 3))
+        if (sim->plan.bank.holders && !sim_chance(sim, 4))
+            sim_clerk_hold(teller, sim_below(sim, 2));
+        else if (sim->plan.bank.clerks && !sim_chance(sim, 3))
             clerk_step_run(teller);
         else
             step_run(teller);

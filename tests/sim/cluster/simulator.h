@@ -163,7 +163,8 @@ enum {
     X(BANK_MOVES, "moves under transactions")                                                      \
     X(BANK_SQL_COMMITS, "transactions of SQL sessions")                                            \
     X(BANK_AUDITS, "those that read all accounts and rolled back")                                 \
-    X(BANK_STAGED, "transactions that were uploaded in stages")
+    X(BANK_STAGED, "transactions that were uploaded in stages")                                    \
+    X(HOLDS, "committed transactions with FOR UPDATE")
 
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
 enum sim_counter {
@@ -274,6 +275,7 @@ struct sim_plan {
         bool unique;        /* the receipts in `note` have a global unique index */
         uint64_t split_gap; /* the mean time between requests for a split; 0: none */
         bool clerks;        /* the tellers also use SQL and stages */
+        bool holders;       /* ... and FOR UPDATE */
     } bank;
 };
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/replication/test_partition_stages.c -- a partition's stages and reservations. */
+/* tests/unit/replication/test_partition_stages.c -- a partition's stages. */
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "batch/batch_reserve.h"
 #include "tests/unit/replication/partition_shop.h"
 
 #define SCHEMA "CONTAINER t FIELD n int"
@@ -11,7 +10,6 @@
 #define OK "*1\r\n+OK\r\n"
 
 static uint64_t now_ms;
-static struct batch_reservations reservations;
 
 /* The word `@` stands for `bytes`. */
 static const char *
@@ -23,7 +21,6 @@ run_with(const char *text, struct ftk_span bytes)
         if (shop.arguments[i].size == 1 && shop.arguments[i].bytes[0] == '@')
             shop.arguments[i] = bytes;
     batch.wall_us = now_ms * 1000;
-    batch.reservations = &reservations;
     return batch_reply(1, batch);
 }
 
@@ -135,9 +132,9 @@ static void
 malformed_requests_are_refused(void)
 {
     static const char *const batches[] = {
-        "STAGE short 1 x", "STAGE " NAME " 1 xy",   "STAGE " NAME " 134217729 x",
-        "UNSTAGE short",   "STAGED " NAME " - 0",   "RESERVE t 1 short 12345678",
-        "RESERVE t 0 x x", "RESERVE t 1 " NAME " 1"};
+        "STAGE short 1 x", "STAGE " NAME " 1 xy", "STAGE " NAME " 134217729 x",
+        "UNSTAGE short",   "STAGED " NAME " - 0", "LOCK short x",
+        "UNLOCK short x"};
     static const char *const stages[] = {"PUT t 1",     "NOTHING", "PREPARE 0",
                                          "CONTAINER u", "COUNT t", "STAGED x - 9"};
 
@@ -151,75 +148,7 @@ malformed_requests_are_refused(void)
     shop_close();
 }
 
-/* ---- reservations ---- */
-
-/* Returns the number of transactions ahead. */
-static int
-reserve(int id, char session, char transaction)
-{
-    char text[64];
-
-    snprintf(text, sizeof(text), "RESERVE t %d session%c%c....... anything", id, session,
-             transaction);
-    return (int)strtol(strchr(run_with(text, span_of("")), ':') + 1, NULL, 10);
-}
-
-static void
-reservations_open(void)
-{
-    shop_open(SCHEMA);
-    batch_reservations_init(&reservations);
-    run(1, "PUT t 1 {\"n\":1} PUT t 4 {\"n\":1}");
-}
-
-static void
-reservations_close(void)
-{
-    batch_reservations_release(&reservations);
-    shop_close();
-}
-
-static void
-a_reservation_passes_on_in_order(void)
-{
-    reservations_open();
-    CHECK_EQ(reserve(1, 'a', '1'), 0);
-    CHECK_EQ(reserve(1, 'b', '1'), 1);
-    CHECK_EQ(reserve(1, 'c', '1'), 2);
-    CHECK_EQ(reserve(4, 'd', '1'), 0);
-    CHECK_EQ(reserve(1, 'a', '1'), 0);
-    CHECK(has(run(1, "INCREMENT t 1 n 1 0"), ":2")); /* no batch waits for it */
-    CHECK_EQ(reserve(1, 'c', '1'), 1);
-    CHECK_EQ(reserve(1, 'a', '2'), 2);
-    CHECK_EQ(reserve(1, 'b', '1'), 0);
-    run_with("RESERVE t 1 sessionb1....... @", span_of(""));
-    CHECK_EQ(reserve(1, 'c', '1'), 0);
-    CHECK_EQ(reserve(4, 'c', '2'), 1); /* its first transaction has ended */
-    CHECK_EQ(reserve(1, 'a', '2'), 0);
-    reservations_close();
-}
-
-static void
-silent_transactions_delay_others_only_briefly(void)
-{
-    reservations_open();
-    for (int i = 0; i < 4; i++)
-        CHECK_EQ(reserve(1, (char)('a' + i), '1'), i);
-    for (int ms = 100; ms <= 2300; ms += 100) { /* a and c have died, and b is slow */
-        now_ms += 100;
-        CHECK_EQ(reserve(1, 'b', '1'), ms <= 1000);
-        CHECK_EQ(reserve(1, 'd', '1'), ms <= 200 ? 3 : ms <= 1000 ? 2 : ms <= 2100);
-    }
-    CHECK_EQ(reserve(1, 'e', '1'), 0);
-    now_ms += 300;
-    run(1, "DELETE t 1");
-    CHECK_EQ(reserve(1, 'f', '1'), 0);
-    CHECK_EQ(reserve(1, 'g', '1'), 1);
-    reservations_close();
-}
-
 TEST_MAIN("partition_stages", TEST(a_stage_has_no_effect_until_it_runs_as_a_whole),
           TEST(a_prepared_part_outlasts_its_stage), TEST(an_abandoned_stage_is_removed),
           TEST(a_part_that_is_too_large_to_borrow_is_finished),
-          TEST(malformed_requests_are_refused), TEST(a_reservation_passes_on_in_order),
-          TEST(silent_transactions_delay_others_only_briefly))
+          TEST(malformed_requests_are_refused))

@@ -22,7 +22,7 @@ from django.utils.functional import cached_property
 from .. import dbapi
 from .._dbapi_local import LocalSession
 from .._dbapi_remote import RemoteSession
-from .._orm_transactions import FOR_UPDATE, begin_text
+from .._orm_transactions import FOR_UPDATE, begin_text, for_update
 from .creation import DatabaseCreation, is_address, kept_open
 from .features import DatabaseFeatures
 from .schema import DatabaseSchemaEditor
@@ -72,7 +72,12 @@ class _Compiler(compiler.SQLCompiler):
 
     def as_sql(self, *arguments: Any, **keywords: Any) -> tuple[str, Any]:
         sql, params = super().as_sql(*arguments, **keywords)
-        return sql + FOR_UPDATE if self.query.select_for_update else sql, params
+        query = self.query
+        if not query.select_for_update:
+            return sql, params
+        tables = self.get_select_for_update_of_arguments() if query.select_for_update_of else ()
+        return sql + for_update(query.select_for_update_nowait,
+                                query.select_for_update_skip_locked, tables), params
 
 
 class DatabaseOperations(operations.DatabaseOperations):

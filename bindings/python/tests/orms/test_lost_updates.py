@@ -12,6 +12,7 @@ import sqlalchemy as sa
 
 import kiln.dbapi
 import kiln.sqlalchemy
+from kiln._orm_transactions import for_update
 from nodes import PROGRAMS, OneNode
 
 TABLE = sa.table("t", sa.column("n"))
@@ -92,6 +93,10 @@ class Directory(OneNode):
                     n = connection.scalar(query)
                     self.assertTrue(connection.connection.in_transaction)
                     if self.partitions:
+                        with self.assertRaisesRegex(sqlite3.Error, "NOWAIT"):
+                            self.connect(120).executescript(
+                                "BEGIN; SELECT n FROM t" + for_update(True, False, ()))
+                        self.locks_release()
                         self.conflicts(connection, n)
                     elif self.partitions is None:
                         self.assertRaises(sqlite3.Error, self.connect(0).execute, "DELETE FROM t")
