@@ -461,6 +461,22 @@ meant_number_convert(const struct input_field *field, struct ftk_text value, kil
     return isfinite(item->real);
 }
 
+/* Whether the conversion would give the same text.  Keeping it saves building the row again. */
+static bool
+has_sql_form(const struct input_field *field, struct ftk_text value)
+{
+    enum { DAY_BYTES = 10, TIME_BYTES = 19 };
+    const char *at = value.bytes;
+
+    if (value.size < DAY_BYTES || at[4] != '-' || at[7] != '-')
+        return false;
+    if (value.size != TIME_BYTES || field->means_day)
+        return value.size == DAY_BYTES;
+    const bool has_hour = is_digit(at[11]) && memcmp(at + 11, "24", 2) < 0;
+
+    return at[10] == ' ' && has_hour && at[13] == ':' && at[16] == ':';
+}
+
 /* SQL writes a date-time as 2024-02-29 13:05:00.  A date is only the first part of that. */
 static bool
 meant_date_convert(const struct input_dates *dates, const struct input_field *field,
@@ -472,6 +488,8 @@ meant_date_convert(const struct input_dates *dates, const struct input_field *fi
     struct ftk_decimal number;
     char *written;
 
+    if (dates->pattern == NULL && has_sql_form(field, value))
+        return true;
     if (!counts && dates->pattern == NULL && ftk_decimal_scan(value, FTK_DECIMAL_PLAIN, &number))
         return true; /* 20240229 is a number in a new column too */
     if (!date_read(dates, field, value, &time.integer))
