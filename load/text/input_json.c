@@ -424,7 +424,10 @@ tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
     if (field->field == 0 || (field->type != tag && field->type != KILN_ANY))
         FTK_TRY(shape_refuse(parser, field, "this value"));
     if (field->type == KILN_DATETIME) { /* --date-format applies */
-        rc = at_key(parser, input__append(chunk, field, text));
+        struct input_field tagged = *field;
+
+        tagged.defined = false; /* the tag gives the type, also to the microseconds of a dump */
+        rc = at_key(parser, input__append(chunk, &tagged, text));
         goto out;
     }
     rc = load_value_read(tag, text.bytes, text.size, &chunk->scratch, &item);

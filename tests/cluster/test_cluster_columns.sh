@@ -207,7 +207,7 @@ for db in "$at"/{parts,restored,imported} directory; do
     for name in none extra; do has_logged out "\"$name\":null" || fault "orders lacks $name"; done
     rows '{"Code":1}' && refused Code:any record load "$db" typed "$file"
     rows code x && refused code record load "$db" typed "$file"
-    load orders day,none unknown,1
+    rows day,none unknown,1 && run record load "$db" orders "$file" --skip 0
     gives 'SELECT day, typeof(none) FROM orders ORDER BY day' ',null 2025-01-30,null unknown,integer'
 done
 ask 0 KILN.DB ALTER parts FIELD day datetime >out.log

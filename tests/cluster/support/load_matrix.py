@@ -173,7 +173,7 @@ def parts_load(draw, way, url, parts, forms, types=(), remedies=None):
                 break
             except (Fault, kiln.Error) as error:
                 advice = re.search(r"--type '(\w+):text'", str(error))
-                expected = stored or "in some file, no date" in str(error)
+                expected = stored or re.search("in some file, no (date|number)", str(error))
                 if not advice or remedies is None or not expected or advice[1].lower() in remedies:
                     raise
                 remedy = draw.choice(re.findall(r":(text|any)\b", str(error)))
