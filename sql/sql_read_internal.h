@@ -213,7 +213,7 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 enum {
     SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
     SQL_PLAN_NOT_INDEXED = 1 << 18,
-    SQL_PLAN_GROUPS = 1,         /* the order comes from hashing */
+    SQL_PLAN_GROUPS = 1, /* the order comes from hashing */
     SQL_PLAN_SORTS =
         2, /* the order needs a sort, which is done for a portion of the rows at a time */
     SQL_PLAN_LIMIT = 4,     /* LIMIT follows the conditions in the arguments of xFilter ... */

@@ -184,6 +184,7 @@ round_divide(struct sink_rounds *rounds, size_t *count_out)
     const uint8_t *at = round->rows.bytes;
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(tallies->map.partition_count > 0);
     *count_out = 0;
     for (uint32_t p = 0; p < tallies->map.partition_count; p++)
         part_begin(rounds, p);

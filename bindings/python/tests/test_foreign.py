@@ -36,7 +36,8 @@ OTHERS = [
     "SELECT n FROM @ ORDER BY n LIMIT 6", "SELECT n FROM @ ORDER BY n DESC LIMIT 9",
     "SELECT g, n FROM @ ORDER BY g, n LIMIT 5", "SELECT n FROM @ WHERE g = 1 ORDER BY n LIMIT 3",
     "SELECT min(n) FROM @", "SELECT max(n) FROM @", "SELECT n, count(*) FROM @ GROUP BY n",
-    "SELECT k FROM @ WHERE n LIKE '%01-05 12%'", "SELECT k FROM @ WHERE n = 1 AND g = 1 ORDER BY +k",
+    "SELECT k FROM @ WHERE n LIKE '%01-05 12%'",
+    "SELECT k FROM @ WHERE n = 1 AND g = 1 ORDER BY +k",
     "SELECT a.k, b.k FROM @ a JOIN @ b ON a.n = b.n WHERE a.k < 20 ORDER BY 1, 2"]
 
 
@@ -130,7 +131,8 @@ class Foreign(Case):
         connection = self.connect(self.partitions())
         self.compare(connection, ["first"], OPERANDS[::4])
         for name in TABLES:  # a new transaction has fetched no rows yet
-            for text, given in [(text, [value]) for text in QUERIES[::3] for value in OPERANDS[::2]]:
+            for text, given in [(text, [value]) for text in QUERIES[::3]
+                                for value in OPERANDS[::2]]:
                 results = []
                 for table in "tu":
                     connection.execute("DELETE FROM once WHERE k = 9")
@@ -182,7 +184,8 @@ class Foreign(Case):
         connection = self.connect()
         for _ in range(3):
             connection.execute("UPDATE once SET hits = hits + 1 WHERE at = ?", [1])
-        self.assertEqual(connection.execute("SELECT k, hits FROM once").fetchall(), [(1, 2), (2, 5)])
+        self.assertEqual(connection.execute("SELECT k, hits FROM once").fetchall(),
+                         [(1, 2), (2, 5)])
 
 
 if __name__ == "__main__":
