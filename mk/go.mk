@@ -4,10 +4,11 @@
 GO_ENV     = KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' KILN_CC='$(CC)'
 GO_PACKAGE = $(PACKAGES)/kiln-go-$(VERSION)-linux-$(shell uname -m).tar.gz
 
-# `make test` runs the same scripts.
-.PHONY: test-go
-test-go: deps
+.PHONY: go-deps test-go
+go-deps:
 	@sh mk/deps.sh $(DEPS_GO)
+
+test-go: deps go-deps
 	@$(MAKE) --no-print-directory $(PAR) $(LIB_STATIC) $(BUILD)/lib/libkiln.so
 	@$(RUN_ENV) mk/run_tests.sh $(wildcard tests/bindings/test_go_*.sh)
 
@@ -19,5 +20,4 @@ go-package: deps
 
 .PHONY: bench-go
 bench-go: $(BUILD)/lib/libkiln.so
-	@sh mk/deps.sh $(DEPS_GO)
 	@$(GO_ENV) bash tests/bench/go/gobench.sh $(BENCH_ARGS)

@@ -15,5 +15,5 @@ test-rust: deps rust-deps
 crate: rust-deps
 	@bash packaging/make_crate.sh '$(PACKAGES)' $(CRATE_SOURCES)
 
-bench-rust: rust-deps $(LIB_STATIC) $(BUILD)/obj/tests/bench/rust/rustbench_loops.o
+bench-rust: $(LIB_STATIC)
 	@KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash tests/bench/rust/rustbench.sh $(BENCH_ARGS)

@@ -2,6 +2,7 @@
 """The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
+from figures_bindings import GO, RUST
 from figures_calls import CALLS
 from figures_delay import DELAY
 from figures_reads import READS
@@ -314,6 +315,8 @@ SECTIONS = {
         {"CPU time|kiln|`sqlite3`|lead": {
             "Django's own tests of its database apps": lambda output: SECONDS(
                 output.first("kiln # s of CPU")[0], output.first("sqlite3 # s of CPU")[0])}}),
+    "rust": Section(["tests/bench/rust/rustbench.sh"], RUST),
+    "go": Section(["tests/bench/go/gobench.sh"], GO, rounds=3),
     "client": Section(
         [BENCH + "client/clientbench DIR"],
         {"the client on a directory, by CPU time|relative to `kiln.h`": {

@@ -18,9 +18,11 @@ extern "C" {
     fn c_open(path: *const c_char);
     fn c_close();
     fn c_puts(keys: *const Key, count: usize) -> u64;
-    fn c_gets(keys: *const Key, count: usize, kind: u32) -> u64;
+    fn c_gets(keys: *const Key, count: usize) -> u64;
+    fn c_writer_gets(keys: *const Key, count: usize) -> u64;
     fn c_lone_gets(keys: *const Key, count: usize) -> u64;
-    fn c_scan(forward: bool) -> u64;
+    fn c_scan() -> u64;
+    fn c_scan_back() -> u64;
     fn c_ranges(keys: *const Key, count: usize, length: usize) -> u64;
     fn clock_gettime(clock: c_int, time_out: *mut [i64; 2]) -> c_int;
 }
@@ -72,6 +74,11 @@ impl Store {
 
     #[inline(never)]
     fn gets(&self, keys: &[Key]) -> Result<u64> {
+        self.gets_sum(keys)
+    }
+
+    #[inline(always)]
+    fn gets_sum(&self, keys: &[Key]) -> Result<u64> {
         let (txn, mut sum) = (self.db.begin_read()?, 0);
         for key in keys {
             sum += weight(&txn.get(self.items, key)?.unwrap());
@@ -90,7 +97,7 @@ impl Store {
 
     #[inline(never)]
     fn lone_gets(&self, keys: &[Key]) -> Result<u64> {
-        keys.chunks(1).map(|key| self.gets(key)).sum()
+        keys.chunks(1).map(|key| self.gets_sum(key)).sum()
     }
 
     #[inline(never)]
@@ -200,7 +207,7 @@ fn main() -> Result<()> {
     compare(
         "gets in a reader",
         slices(SLICE_KEYS),
-        |keys| unsafe { c_gets(keys.as_ptr(), keys.len(), 0) },
+        |keys| unsafe { c_gets(keys.as_ptr(), keys.len()) },
         |keys| store.gets(keys),
     );
     compare(
@@ -212,20 +219,20 @@ fn main() -> Result<()> {
     compare(
         "gets in a writer",
         slices(SLICE_KEYS),
-        |keys| unsafe { c_gets(keys.as_ptr(), keys.len(), 1) },
+        |keys| unsafe { c_writer_gets(keys.as_ptr(), keys.len()) },
         |keys| store.writer_gets(keys),
     );
     let scans = || (0..10 * rounds).map(|_| &keys[..]);
     compare(
         "keys of a scan",
         scans(),
-        |_| unsafe { c_scan(true) },
+        |_| unsafe { c_scan() },
         |_| store.scan(),
     );
     compare(
         "keys of a reverse scan",
         scans(),
-        |_| unsafe { c_scan(false) },
+        |_| unsafe { c_scan_back() },
         |_| store.scan_back(),
     );
     compare(

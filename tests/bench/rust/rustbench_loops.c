@@ -2,7 +2,8 @@
 /*
  * rustbench_loops.c -- the C side of rustbench.rs, which has the same loops.
  *
- * Each takes `count` keys of KEY_BYTES, and returns a sum that the two sides must agree on.
+ * Each takes `count` keys of KEY_BYTES, and returns a sum that the two sides must agree on.  No
+ * c_NAME calls another, because rustbench.sh counts the instructions of each.
  */
 #include <kiln.h>
 #include <stdio.h>
@@ -13,9 +14,11 @@ enum { KEY_BYTES = 16, VALUE_BYTES = 100, COMMIT_PUTS = 1000 };
 void c_open(const char *path);
 void c_close(void);
 uint64_t c_puts(const uint8_t *keys, size_t count);
-uint64_t c_gets(const uint8_t *keys, size_t count, uint32_t kind);
+uint64_t c_gets(const uint8_t *keys, size_t count);
+uint64_t c_writer_gets(const uint8_t *keys, size_t count);
 uint64_t c_lone_gets(const uint8_t *keys, size_t count);
-uint64_t c_scan(bool forward);
+uint64_t c_scan(void);
+uint64_t c_scan_back(void);
 uint64_t c_ranges(const uint8_t *keys, size_t count, size_t length);
 
 static kiln_db *db;
@@ -70,8 +73,8 @@ c_puts(const uint8_t *keys, size_t count)
     return count;
 }
 
-uint64_t
-c_gets(const uint8_t *keys, size_t count, uint32_t kind)
+static inline uint64_t
+gets_sum(const uint8_t *keys, size_t count, uint32_t kind)
 {
     uint64_t sum = 0;
     kiln_slice value;
@@ -87,12 +90,24 @@ c_gets(const uint8_t *keys, size_t count, uint32_t kind)
 }
 
 uint64_t
+c_gets(const uint8_t *keys, size_t count)
+{
+    return gets_sum(keys, count, KILN_READ);
+}
+
+uint64_t
+c_writer_gets(const uint8_t *keys, size_t count)
+{
+    return gets_sum(keys, count, KILN_WRITE);
+}
+
+uint64_t
 c_lone_gets(const uint8_t *keys, size_t count)
 {
     uint64_t sum = 0;
 
     for (size_t i = 0; i < count; i++)
-        sum += c_gets(keys + i * KEY_BYTES, 1, KILN_READ);
+        sum += gets_sum(keys + i * KEY_BYTES, 1, KILN_READ);
     return sum;
 }
 
@@ -105,8 +120,8 @@ item_weight(kiln_cursor *cursor)
     return weight(key) + weight(value);
 }
 
-uint64_t
-c_scan(bool forward)
+static inline uint64_t
+scan_sum(bool forward)
 {
     kiln_cursor *cursor;
     uint64_t sum = 0;
@@ -118,6 +133,18 @@ c_scan(bool forward)
         sum += item_weight(cursor);
     kiln_txn_abort(txn);
     return sum;
+}
+
+uint64_t
+c_scan(void)
+{
+    return scan_sum(true);
+}
+
+uint64_t
+c_scan_back(void)
+{
+    return scan_sum(false);
 }
 
 /* A cursor for each range, with a seek, which is the fastest way to a lower bound. */
