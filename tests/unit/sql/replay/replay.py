@@ -317,6 +317,8 @@ def main(folder, *names):
                 counts, differences = {"aborted": 1}, [f"{path.stem} aborted: {running.value}"]
             child.join()
         totals.update(counts, files=1)
+        if totals["files"] % 50 == 0:  # the runner ends a silent test
+            print(totals["files"], "files", flush=True)
         for difference in differences:
             print(difference.encode(errors="replace").decode(), flush=True)
     summary = ", ".join(f"{count} {what}" for what, count in sorted(totals.items()))
