@@ -49,3 +49,10 @@ DELAY: Tables = {
         title: line(f"round trips: {name} #", "{:.0f} round trips")
         for title, name in (("8 partitions", "partitions"), ("replicas, concurrent", "concurrent"),
                             ("PostgreSQL", "PostgreSQL"))}}
+
+QUEUE: Tables = {
+    "jobs/s with `skip_locked`|kiln, locking|kiln, concurrent|PostgreSQL|lead of concurrent|"
+    f"{ROUNDS}": {
+        "1 ms, 8 clients": medians(
+            "queue, 1 ms, 8 clients", ["locking", "concurrent", "PostgreSQL"],
+            "concurrent over PostgreSQL")}}

@@ -4,7 +4,7 @@ from typing import NamedTuple, Union
 
 from figures_bindings import GO, RUST
 from figures_calls import CALLS
-from figures_delay import DELAY
+from figures_delay import DELAY, QUEUE
 from figures_reads import READS
 from figures_rows import (PATTERN_MEASURES, Reader, amounts, client_gets, compared, engines_head,
                           gigatest, joined, lead, line, losses, metric, pattern_costs,
@@ -442,6 +442,8 @@ SECTIONS = {
             what: line(f"upsert by e-mail on 128 partitions, {what} # us on 8 partitions #",
                        amounts("µs")) for what in ("elapsed time", "CPU time")}}, rounds=3),
     "delay": Section(["tests/bench/python/serverbench.py --delay"], DELAY, "delay_relay", rounds=3),
+    "queue": Section(["tests/bench/python/serverbench.py --delay --rows queue"], QUEUE,
+                     "delay_relay", rounds=3),
     "join": Section(
         [CLUSTER + "replicabench.py --build build --rows join,delay,memory --no-peers"],
         {"with a cache of 256 MiB|result": {
