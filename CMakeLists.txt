@@ -7,7 +7,7 @@
 #
 # The targets are those of find_package(kiln).  The lists of sources and libraries are read from
 # the Makefile, which also builds the commands and the tests.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 
 find_program(KILN_MAKE NAMES gmake make)
 if(NOT KILN_MAKE)
@@ -32,6 +32,11 @@ foreach(name VERSION LIB_SRC SQL_SRC SQL_LIBS LIBS LIB_LINK CPPFLAGS_ALL OPT DEP
 endforeach()
 
 project(kiln VERSION ${kiln_VERSION} LANGUAGES C)
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 16
+   OR CMAKE_C_COMPILER_ID STREQUAL "Clang" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 22)
+    message(FATAL_ERROR "kiln needs GCC 16 or clang 22, or later, "
+                        "but ${CMAKE_C_COMPILER} is version ${CMAKE_C_COMPILER_VERSION}")
+endif()
 
 # Configure again when the Makefile changes, or a folder of the library gains or loses a file.
 set(kiln_folders ${kiln_LIB_SRC} ${kiln_SQL_SRC})
@@ -57,12 +62,13 @@ endforeach()
 
 add_library(kiln_objects OBJECT EXCLUDE_FROM_ALL ${kiln_LIB_SRC})
 set_target_properties(kiln_objects PROPERTIES
-    C_STANDARD 11 C_EXTENSIONS OFF C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON
-    UNITY_BUILD OFF INTERPROCEDURAL_OPTIMIZATION OFF)
+    C_STANDARD 23 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF C_VISIBILITY_PRESET hidden
+    POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF INTERPROCEDURAL_OPTIMIZATION OFF)
 target_include_directories(kiln_objects BEFORE PRIVATE . include)
 list(FILTER kiln_CPPFLAGS_ALL EXCLUDE REGEX "^-I[^/]")
 # Without a build type CMake does not optimize, so the Makefile's OPT applies.
-target_compile_options(kiln_objects PRIVATE -pthread ${kiln_CPPFLAGS_ALL} "$<$<CONFIG:>:${kiln_OPT}>")
+target_compile_options(kiln_objects PRIVATE -pthread ${kiln_CPPFLAGS_ALL} "$<$<CONFIG:>:${kiln_OPT}>"
+    "$<$<C_COMPILER_ID:GNU>:-fzero-init-padding-bits=all>")
 
 add_library(kiln_shared SHARED $<TARGET_OBJECTS:kiln_objects>)
 set_target_properties(kiln_shared PROPERTIES
@@ -91,7 +97,8 @@ add_library(kiln::kiln_static ALIAS kiln_static)
 
 # SQL is compiled, and SQLite is needed, only if a program links one of these two.
 add_library(kiln_sql_objects OBJECT EXCLUDE_FROM_ALL ${kiln_SQL_SRC})
-foreach(property C_STANDARD C_EXTENSIONS C_VISIBILITY_PRESET POSITION_INDEPENDENT_CODE UNITY_BUILD
+foreach(property C_STANDARD C_STANDARD_REQUIRED C_EXTENSIONS C_VISIBILITY_PRESET
+                 POSITION_INDEPENDENT_CODE UNITY_BUILD
                  INTERPROCEDURAL_OPTIMIZATION INCLUDE_DIRECTORIES COMPILE_OPTIONS)
     get_target_property(value kiln_objects ${property})
     set_target_properties(kiln_sql_objects PROPERTIES ${property} "${value}")

@@ -13,12 +13,14 @@ $(AARCH64_SYSROOT)/complete: mk/aarch64.mk mk/aarch64_sysroot.sh
 	$(call say,MAKE,$(@D))
 	$(Q)rm -rf '$(@D)' && sh mk/aarch64_sysroot.sh '$(@D)' $(AARCH64_DEPS) && touch '$@'
 
+# Debian's GCC for aarch64 is too old to compile kiln.  It brings the linker and the runtime library.
 .PHONY: test-aarch64.here
 test-aarch64.here:
-	@sh mk/deps.sh gcc-aarch64-linux-gnu qemu-user wamerican unicode-data tzdata
+	@sh mk/deps.sh clang-22 gcc-aarch64-linux-gnu qemu-user wamerican unicode-data tzdata
 	@$(MAKE) --no-print-directory $(AARCH64_SYSROOT)/complete
 	@$(MAKE) --no-print-directory $(PAR) BUILD='$(AARCH64)' AR=aarch64-linux-gnu-ar ICU_LIBS='-licui18n -licuuc' \
-	    CC='aarch64-linux-gnu-gcc --sysroot=$(AARCH64_SYSROOT)' $(addprefix $(AARCH64)/,$(AARCH64_TESTS))
+	    CC='clang-22 --target=aarch64-linux-gnu --sysroot=$(AARCH64_SYSROOT)' \
+	    $(addprefix $(AARCH64)/,$(AARCH64_TESTS))
 	@cat mk/test_sizes_aarch64.txt mk/test_sizes.txt >'$(AARCH64)/test_sizes.txt'
 	@$(RUN_ENV) KILN_BUILD='$(AARCH64)' KILN_TEST_SIZES='$(AARCH64)/test_sizes.txt' KILN_TEST_TIMEOUT=$(SLOW_TIMEOUT) \
 	    KILN_TEST_JOBS=$$(($(TEST_JOBS) * 2)) KILN_TEST_WRAP='qemu-aarch64 -cpu cortex-a72 -L $(AARCH64_SYSROOT)' \

@@ -137,7 +137,7 @@ ROCKSDB_VERSION = $(shell sed -n 's/^.define ROCKSDB_\(MAJOR\|MINOR\|PATCH\) *//
 storagebench: $(BUILD)/lib/libkiln.so
 	@mkdir -p $(dir $(STORAGEBENCH))
 	$(call say,CC,$(STORAGEBENCH))
-	$(Q)$(CC) -std=c11 -D_GNU_SOURCE -O2 -g -Wall -Wextra $(SAN) -I. -Iinclude -DROCKSDB_VERSION='"$(ROCKSDB_VERSION)"' \
+	$(Q)$(CC) -std=c23 -D_GNU_SOURCE -O2 -g -Wall -Wextra $(SAN) -I. -Iinclude -DROCKSDB_VERSION='"$(ROCKSDB_VERSION)"' \
 	    -o $(STORAGEBENCH) $(wildcard tests/bench/storage/*.c) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' \
 	    -lkiln -lsqlcipher -lxxhash $(ROCKSDB_FLAGS) $(if $(SANITIZE),,-Wl,--no-as-needed -ljemalloc)
 bench-storage:

@@ -53,6 +53,8 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
 SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(PROTOCOL_SRC) $(BATCH_SRC) $(CLIENT_SRC) $(LOAD_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
+	@version=$$($(CC) -dumpversion) && [ "$${version%%.*}" -ge $(COMPILER_MIN) ] || \
+	    { echo "kiln needs GCC 16 or clang 22, or later, but $(CC) is version $$version: set CC and CXX" >&2; exit 1; }
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
 # Archives are made anew when a source file comes or goes.
@@ -97,7 +99,7 @@ $(UTILS_OBJ): POINTS := -include utils/base/kiln_streams.h
 # Only replication/consensus.c sees libraft's header.
 $(RAFT): replication/libraft.sh
 	$(call say,MAKE,$@)
-	$(Q)CC='$(CC)' RAFT_CFLAGS='-O2 -g $(SAN)' sh $< '$(RAFT_DIR)'
+	$(Q)CC='$(CC)' RAFT_CFLAGS='-O2 -g $(ZERO_INIT) $(SAN)' sh $< '$(RAFT_DIR)'
 $(BUILD)/obj/replication/consensus.o: $(RAFT)
 $(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
 

@@ -84,8 +84,8 @@ $(BUILD)/fuzzers/%: $(BUILD)/obj/tests/fuzz/%.o $(INTERNAL) $(INTERNAL_AUX)
 fuzzers: $(FUZZERS)
 fuzz.here:
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh clang $(DEPS_FUZZ)
-	@$(MAKE) --no-print-directory $(PAR) fuzzers BUILD='$(BUILD)/fuzz' CC=clang \
+	@sh mk/deps.sh $(DEPS_FUZZ)
+	@$(MAKE) --no-print-directory $(PAR) fuzzers BUILD='$(BUILD)/fuzz' CC=clang-22 \
 	    SANITIZE=fuzzer-no-link,address,undefined
 	@echo $(patsubst $(BUILD)/%,$(BUILD)/fuzz/%,$(FUZZERS)) | \
 	    FUZZ_SECONDS=$(FUZZ_SECONDS) KILN_BUILD='$(BUILD)/fuzz' xargs -n 1 -P $(JOBS) mk/run_fuzzers.sh

@@ -28,7 +28,7 @@ $(BUILD)/tests/cluster/test_cluster_client: | $(BUILD)/examples/orders $(BUILD)/
 $(BUILD)/examples/orders: examples/orders.c $(BUILD)/lib/libkiln-client.so
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -std=c11 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
+	$(Q)$(CC) -std=c23 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
 	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln-client
 
 .PHONY: install-client uninstall-client

@@ -27,7 +27,7 @@ APPLICATIONS += $(BUILD)/examples/replicated
 $(BUILD)/examples/replicated: examples/replicated.c $(BUILD)/lib/libkiln-cluster.so
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -std=c11 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
+	$(Q)$(CC) -std=c23 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
 	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln-cluster -pthread
 
 .PHONY: install-cluster uninstall-cluster

@@ -25,13 +25,11 @@ DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iprou
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
               zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \
               btrfs-progs $(DEPS_DOCS) $(DEPS_RUST) $(DEPS_GO)
-DEPS_LINT  := clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
+DEPS_LINT  := clang-22 clang-tidy-22 clang-format shellcheck flake8 mypy libsqlite3-dev libpq-dev libdb5.3-dev \
               librocksdb-dev libsqlcipher-dev
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev lmdb-utils fio python3
-# clang's sanitizer runtimes are a package of their own where a clang version wants it so.
-DEPS_FUZZ   = $(shell apt-cache depends clang 2>/dev/null | \
-                sed -n 's/.*Depends: clang-\([0-9][0-9]*\)$$/libclang-rt-\1-dev/p' | head -n 1)
+DEPS_FUZZ  := clang-22 libclang-rt-22-dev
 
 # libraft comes as a package where apt offers 0.22; else replication/libraft.sh builds it.
 DEPS_RAFT   = $(shell LC_ALL=C apt-cache policy libraft-dev 2>/dev/null | \

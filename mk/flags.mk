@@ -7,9 +7,14 @@ ifdef WERROR
 WARN_BOTH += -Werror
 endif
 WARN_C    := $(WARN_BOTH) -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition
-# Without DEBUG, a function that only FTK_DEBUG_ASSERT calls appears in sizeof alone.
 ifneq (,$(findstring clang,$(shell $(CC) --version 2>/dev/null)))
+COMPILER_MIN := 22
+# Without DEBUG, a function that only FTK_DEBUG_ASSERT calls appears in sizeof alone.
 WARN_C    += -Wno-unneeded-internal-declaration
+else
+COMPILER_MIN := 16
+# Otherwise {0} clears only the first member of a union, and no padding.  clang clears both.
+ZERO_INIT := -fzero-init-padding-bits=all
 endif
 
 # Our programs and tests allocate with jemalloc.  The libraries bring no allocator: a program has
@@ -37,9 +42,9 @@ SCHEDULE_POINTS := -include ftk/schedule_atomics.h
 endif
 
 CPPFLAGS_ALL := -D_GNU_SOURCE -I. -Iinclude $(CONFIG) $(CPPFLAGS)
-CFLAGS_ALL   := -std=c11 $(OPT) -fPIC -fvisibility=hidden -pthread $(WARN_C) $(WARN_SCHEDULE) $(SAN) \
-                $(CFLAGS)
-CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
+CFLAGS_ALL   := -std=c23 $(ZERO_INIT) $(OPT) -fPIC -fvisibility=hidden -pthread $(WARN_C) \
+                $(WARN_SCHEDULE) $(SAN) $(CFLAGS)
+CXXFLAGS_ALL := -std=c++23 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lutf8proc -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)

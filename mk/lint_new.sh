@@ -91,7 +91,7 @@ done
 flags+=(-idirafter "$(make -s --no-print-directory print-NODE_INCLUDE)") # for the Node binding's addon
 # shellcheck disable=SC2317 # called through check
 tidy() {
-    TIDY_VERSION=$(clang-tidy --version) && export TIDY_VERSION || return
+    TIDY_VERSION=$(clang-tidy-22 --version) && export TIDY_VERSION || return
     printf '%s\0' "$@" | xargs -0 -P "$jobs" -I '{}' bash mk/tidy_file.sh "$build" '{}' "${flags[@]}"
 }
 

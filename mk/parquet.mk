@@ -39,9 +39,9 @@ $(BUILD)/arrow_flags: FORCE
 	@mkdir -p $(@D)
 	@echo $(ARROW_FLAGS) $(ARROW_LIBS) | cmp -s - $@ || echo $(ARROW_FLAGS) $(ARROW_LIBS) >$@
 
-# Arrow does the work, and its headers need C++20.
+# Arrow does the work.
 $(PARQUET_OBJ): $(BUILD)/arrow_flags
-$(PARQUET_OBJ): private CXXFLAGS_ALL += -std=c++20 -O1 -g0 $(ARROW_FLAGS)
+$(PARQUET_OBJ): private CXXFLAGS_ALL += -O1 -g0 $(ARROW_FLAGS)
 $(PARQUET_PLUGIN): $(PARQUET_OBJ) $(PARQUET_HOST_OBJ) $(BUILD)/internal/libkiln.a
 	@mkdir -p $(@D)
 	$(call say,LD,$@)

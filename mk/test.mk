@@ -66,7 +66,7 @@ $(filter $(BUILD)/tests/cluster/%,$(TESTS)): | $(BUILD)/bin/kiln kilnd
 $(BUILD)/examples/%: examples/%.c $(BUILD)/lib/libkiln.so
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -std=c11 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
+	$(Q)$(CC) -std=c23 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
 	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln -pthread
 
 .PHONY: build-tests

@@ -22,17 +22,17 @@ checks+=',-bugprone-sizeof-expression'
 case $file in
 load/parquet/*.cc)
     [ -n "${ARROW_PREFIX:-}" ] || { echo "lint: no clang-tidy on $file without ARROW_PREFIX"; exit 0; }
-    set -- -std=c++20 -isystem "$ARROW_PREFIX/include" "$@"
+    set -- -std=c++23 -isystem "$ARROW_PREFIX/include" "$@"
     ;;
-*.cc) set -- -std=c++17 "$@" ;;
-ftk/schedule* | tests/schedules/*) set -- -std=c11 "$@" -DFTK_SCHEDULE=1 -DFTK_SCHEDULE_QUIET ;;
-*) set -- -std=c11 "$@" ;;
+*.cc) set -- -std=c++23 "$@" ;;
+ftk/schedule* | tests/schedules/*) set -- -std=c23 "$@" -DFTK_SCHEDULE=1 -DFTK_SCHEDULE_QUIET ;;
+*) set -- -std=c23 "$@" ;;
 esac
 key=$({ cc "$@" -E "$file" 2>&1; echo "${TIDY_VERSION:-} $checks"; } | sha1sum)
 [ -z "${TIDY_NODES:-}" ] || set -- "$@" -Xclang -analyzer-config -Xclang "max-nodes=$TIDY_NODES"
 [ "$key" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
 rm -f "$stamp"
-if found=$(clang-tidy --quiet --warnings-as-errors='*' --checks="$checks" "$file" -- "$@" 2>&1); then
+if found=$(clang-tidy-22 --quiet --warnings-as-errors='*' --checks="$checks" "$file" -- "$@" 2>&1); then
     echo "$key" >"$stamp"
     exit 0
 fi

@@ -72,7 +72,7 @@ def _accelerator_command(folder: str, include: str) -> list[str]:
                  "On Debian or Ubuntu, run: sudo apt-get install libpython3-dev")
     flags = ([f"-I{ROOT / 'include'}"] if BUNDLE.exists()
              else shlex.split(subprocess.getoutput("pkg-config --cflags kiln 2>/dev/null")))
-    return [*shlex.split(os.environ.get("CC", "cc")), "-std=c11", "-D_GNU_SOURCE", "-O2", "-s",
+    return [*shlex.split(os.environ.get("CC", "cc")), "-std=c23", "-D_GNU_SOURCE", "-O2", "-s",
             "-fPIC", "-fvisibility=hidden", "-shared", "-isystem", include, *flags,
             *map(str, sorted(HERE.glob("accelerator*.c"))), "-o", os.path.join(folder, ACCELERATOR)]
 

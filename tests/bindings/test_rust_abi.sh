@@ -8,7 +8,7 @@ faults=0
 
 agrees() {
     python3 "$KILN_SRC/tests/bindings/rust_abi.py" "$1" |
-        "${KILN_CC:-gcc}" -std=c11 -Werror=switch -fsyntax-only -I"$KILN_SRC/include" -x c -
+        "${KILN_CC:-gcc}" -std=c23 -Werror=switch -fsyntax-only -I"$KILN_SRC/include" -x c -
 }
 
 agrees "$sys" || faults=1

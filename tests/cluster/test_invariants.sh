@@ -15,7 +15,7 @@ tree=${KILN_TESTED_TREE:-$KILN_SRC}
 build=$KILN_BUILD
 [ "$tree" = "$KILN_SRC" ] || build=$tree/build
 
-"${KILN_CC:-cc}" -std=c11 -D_GNU_SOURCE -I"$tree/include" -o worker "$here/invariants_worker.c" \
+"${KILN_CC:-cc}" -std=c23 -D_GNU_SOURCE -I"$tree/include" -o worker "$here/invariants_worker.c" \
     -L"$build/lib" -Wl,-rpath,"$build/lib" -lkiln-client -lkiln || exit 1
 export KILN_C_WORKER=$PWD/worker KILN_NODE_PACKAGE=$tree/bindings/node
 export KILN_LIBRARY=$build/lib/libkiln-cluster.so

@@ -21,7 +21,7 @@ fi
 # shellcheck source=tests/support/node_tools.sh
 . "$KILN_SRC/tests/support/node_tools.sh"
 node_tools_install && node_package_install || exit 1
-cc() { command "${KILN_CC:-gcc}" -std=c11 -Wall -Wextra -pedantic -Werror "$@"; }
+cc() { command "${KILN_CC:-gcc}" -std=c23 -Wall -Wextra -pedantic -Werror "$@"; }
 pkg-config() { echo "-I$KILN_SRC/include -L$KILN_BUILD/lib -Wl,-rpath,$KILN_BUILD/lib -l$3"; }
 export -f cc pkg-config
 

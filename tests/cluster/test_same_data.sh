@@ -10,7 +10,7 @@ set -u
 node_tools_install || exit 1
 
 here=$KILN_SRC/tests/cluster/same_data
-"${KILN_CC:-cc}" -std=c11 -D_GNU_SOURCE -I"$KILN_SRC/include" -o adder "$here/same_data_adder.c" \
+"${KILN_CC:-cc}" -std=c23 -D_GNU_SOURCE -I"$KILN_SRC/include" -o adder "$here/same_data_adder.c" \
     -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" -lkiln-client -lkiln || exit 1
 export KILN_C_ADDER=$PWD/adder KILN_LIBRARY=$KILN_BUILD/lib/libkiln-cluster.so
 export PYTHONPATH=$KILN_SRC/bindings/python:$KILN_SRC/bindings/python/tests

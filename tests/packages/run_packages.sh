@@ -163,7 +163,7 @@ way_cargo() {
 cmake_runs() {
     mkdir "$1"
     cat >"$1/CMakeLists.txt" <<END
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(user C)
 $2
 foreach(library kiln kiln_static)
@@ -204,7 +204,7 @@ way_prefix() {
     # ldconfig must not make the prefix work, nor change this system.
     make -s -C "$repo" -j "$JOBS" install PREFIX="$prefix" LDCONFIG=true
     # shellcheck disable=SC2046 # words on purpose
-    cc -std=c11 -o first "$repo/examples/first.c" \
+    cc -std=c23 -o first "$repo/examples/first.c" \
         $(pkg-config --cflags --libs "$prefix/lib/pkgconfig/kiln.pc")
     first_runs ./first
     commands_run "$prefix/bin"

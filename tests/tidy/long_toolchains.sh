@@ -7,7 +7,7 @@
 # the programs need more than these, so they are compiled but not linked.
 set -u
 cd "$KILN_SRC" || exit 1
-sh mk/deps.sh clang musl-tools || exit 1
+sh mk/deps.sh clang-22 musl-tools || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 faults=0
@@ -22,8 +22,8 @@ variable() {
     make -s --no-print-directory WERROR=1 SANITIZE= "${@:2}" --eval "show: ; @echo \$($1)" show
 }
 
-read -ra flags <<<"-std=c11 $(variable CPPFLAGS_ALL) $(variable WARN_C CC=gcc)"
-read -ra clang <<<"$(variable WARN_C CC=clang)"
+read -ra flags <<<"-std=c23 $(variable CPPFLAGS_ALL) $(variable WARN_C CC=gcc)"
+read -ra clang <<<"$(variable WARN_C CC=clang-22)"
 read -ra library <<<"$(variable LIB_SRC)"
 # shellcheck disable=SC2034 # check uses it by name
 read -ra programs <<<"$(variable UTILS_SRC) $(variable GIGA_SRC) $(variable KILND_SRC) $(variable REPL_SRC)"
@@ -36,12 +36,12 @@ check() {
     printf '%s\n' "${sources[@]}" | xargs -P 2 -n 40 "$1" "${flags[@]}" "${@:2}" -fsyntax-only
 }
 
-check library clang "${clang[@]}" || fault "clang does not accept the library"
-check programs clang "${clang[@]}" -include utils/base/kiln_streams.h ||
+check library clang-22 "${clang[@]}" || fault "clang does not accept the library"
+check programs clang-22 "${clang[@]}" -include utils/base/kiln_streams.h ||
     fault "clang does not accept the programs"
 
 # Only headers that do not belong to glibc.
-arch=$(gcc -print-multiarch)
+arch=$(uname -m)-linux-gnu
 mkdir "$work/include" "$work/obj"
 for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdict.h \
     linux asm-generic "$arch/asm" uv.h uv jansson.h \
@@ -51,6 +51,7 @@ for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdi
     ln -s "/usr/include/$name" "$work/include/"
 done
 cp -rs /usr/include/openssl "/usr/include/$arch/openssl" "$work/include/"
+export REALGCC=gcc # instead of Debian's
 musl=(musl-gcc -isystem "$work/include")
 
 check programs "${musl[@]}" -include utils/base/kiln_streams.h ||

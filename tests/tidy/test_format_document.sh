@@ -80,7 +80,7 @@ check() {
     assertions "$1" >document.c
     asserted=$(<document.c)
     [ "$(grep -c '^static_assert' document.c)" -ge 100 ] || { echo "few assertions: is the document whole?"; bad=1; }
-    "${KILN_CC:-gcc}" -std=c11 -fsyntax-only -I"$KILN_SRC" -I"$KILN_SRC/include" document.c 2>compile.txt ||
+    "${KILN_CC:-gcc}" -std=c23 -fsyntax-only -I"$KILN_SRC" -I"$KILN_SRC/include" document.c 2>compile.txt ||
         { grep error compile.txt | head; bad=1; }
     gaps "$1" | grep . && bad=1
     for name in $names; do

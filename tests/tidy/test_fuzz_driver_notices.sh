@@ -19,8 +19,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 END
-"$cc" -std=c11 -D_GNU_SOURCE -O2 -DFIRST=0x66 -o fuzz_faulty fuzz_faulty.c "$KILN_SRC/tests/fuzz/driver.c" &&
-    "$cc" -std=c11 -D_GNU_SOURCE -O2 -DFIRST=256 -o fuzz_sound fuzz_faulty.c "$KILN_SRC/tests/fuzz/driver.c" ||
+"$cc" -std=c23 -D_GNU_SOURCE -O2 -DFIRST=0x66 -o fuzz_faulty fuzz_faulty.c "$KILN_SRC/tests/fuzz/driver.c" &&
+    "$cc" -std=c23 -D_GNU_SOURCE -O2 -DFIRST=256 -o fuzz_sound fuzz_faulty.c "$KILN_SRC/tests/fuzz/driver.c" ||
     exit 1
 ulimit -c 0
 

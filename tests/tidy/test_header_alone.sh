@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# include/kiln.h stands alone: C11 and C++, all warnings, included twice; and the check can fail.
+# include/kiln.h stands alone: C and C++ from 2011 on, all warnings, included twice; and the check can fail.
 set -u
 faults=0
 header=$KILN_SRC/include/kiln.h
@@ -11,9 +11,11 @@ accepted() {
     local ok=0
     printf '#include <kiln.h>\n#include <kiln.h>\nint main(void) { return 0; }\n' >user.c
     cp user.c user.cc
-    "${KILN_CC:-gcc}" -std=c11 -pedantic -Wall -Wextra -Wshadow -Wstrict-prototypes -Werror -I"$1" \
-        -fsyntax-only user.c || ok=1
-    for standard in c++11 c++17; do
+    for standard in c11 c23; do
+        "${KILN_CC:-gcc}" -std=$standard -pedantic -Wall -Wextra -Wshadow -Wstrict-prototypes -Werror \
+            -I"$1" -fsyntax-only user.c || ok=1
+    done
+    for standard in c++11 c++23; do
         "${KILN_CXX:-g++}" -std=$standard -pedantic -Wall -Wextra -Werror -I"$1" -fsyntax-only user.cc || ok=1
     done
     return $ok

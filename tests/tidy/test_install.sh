@@ -54,7 +54,7 @@ man -M "$stage/usr/share/man" -w 3 kiln_put | grep -q 'man3/kiln.*\.3$' ||
 with_cmake() {
     mkdir -p project
     cat >project/CMakeLists.txt <<'END'
-cmake_minimum_required(VERSION 3.19)
+cmake_minimum_required(VERSION 4.4)
 project(user C)
 find_package(kiln REQUIRED)
 set(version ${kiln_VERSION})

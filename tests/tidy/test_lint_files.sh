@@ -5,7 +5,7 @@
 set -u
 faults=0
 mkdir -p tools tree/{mk,include,old,new/a/b/c,out,node_modules} || exit 1
-for tool in clang clang-format clang-tidy cppcheck shellcheck; do
+for tool in clang clang-format clang-tidy-22 cppcheck shellcheck; do
     # shellcheck disable=SC2016 # the tool expands them
     printf '#!/bin/sh\nprintf "%%s\\n" "$@" >>"$RECORD/%s"\n' $tool >tools/$tool
     chmod +x tools/$tool
@@ -32,15 +32,15 @@ for target in format lint lint-new; do
     expect old/added.c clang-format $target LINT_FILES=^old
     expect '' clang-format $target LINT_FILES=nothing
 done
-expect "$new" clang-tidy lint-new
-expect "$new" clang-tidy lint
+expect "$new" clang-tidy-22 lint-new
+expect "$new" clang-tidy-22 lint
 expect "$new" cppcheck lint
 expect "$new old/exempt.c" cppcheck lint LINT_EXEMPT=/dev/null
 
-expect "$new" clang-tidy lint
-grep max-nodes record/clang-tidy && { echo "make lint limits the analyser"; faults=1; }
+expect "$new" clang-tidy-22 lint
+grep max-nodes record/clang-tidy-22 && { echo "make lint limits the analyser"; faults=1; }
 # shellcheck disable=SC2016 # the tool expands it
-echo '[ "$1" = --version ]' >>tools/clang-tidy
+echo '[ "$1" = --version ]' >>tools/clang-tidy-22
 if RECORD=$PWD/record PATH=$PWD/tools:$PATH MAKEFLAGS='' make -s -C tree lint-new >said.txt 2>&1; then
     echo "a finding of clang-tidy does not fail make lint-new"
     faults=1

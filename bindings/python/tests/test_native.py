@@ -93,7 +93,7 @@ class Native(unittest.TestCase):
         Path("shapes.cc").write_text(PROGRAM % "\n".join(f"cout << {claim} << '\\n';"
                                                          for claim in expected))
         plain = {name: value for name, value in os.environ.items() if name != "LD_PRELOAD"}
-        subprocess.run([os.environ.get("KILN_CXX", "g++"), "-std=c++17", "-o", "shapes", "-I",
+        subprocess.run([os.environ.get("KILN_CXX", "g++"), "-std=c++23", "-o", "shapes", "-I",
                         PACKAGE.parents[1] / "include", "shapes.cc"], check=True, env=plain)
         lines = subprocess.check_output(["./shapes"], text=True, env=plain).splitlines()
         wrong = {claim: (line, value) for (claim, value), line

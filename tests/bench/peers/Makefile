@@ -26,11 +26,11 @@ endif
 ifdef SANITIZE
 SAN   := -fsanitize=$(SANITIZE) -fno-omit-frame-pointer -fno-sanitize-recover=all
 endif
-CFLAGS_ALL := -std=c11 -D_GNU_SOURCE $(OPT) -pthread -I. -I$(TOP)/include $(WARN) $(SAN) $(CFLAGS)
+CFLAGS_ALL := -std=c23 -D_GNU_SOURCE $(OPT) -pthread -I. -I$(TOP)/include $(WARN) $(SAN) $(CFLAGS)
 
 # A peer is compiled in when a program can be linked with it.
 links = $(shell printf '\043include <%s>\nint main(void) { return 0; }\n' '$(1)' | \
-          $(CC) -x c -std=c11 -D_GNU_SOURCE -o /dev/null - $(2) 2>/dev/null && echo yes)
+          $(CC) -x c -std=c23 -D_GNU_SOURCE -o /dev/null - $(2) 2>/dev/null && echo yes)
 
 PEERS :=
 LIBS  :=

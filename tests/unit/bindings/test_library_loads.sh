@@ -92,7 +92,7 @@ main(int argc, char **argv)
     return argc != 2;
 }
 END
-"$cc" -std=gnu11 -O1 -I"$KILN_SRC/include" -o guest guest.c -ldl -pthread && ./guest "$shared" ||
+"$cc" -std=gnu23 -O1 -I"$KILN_SRC/include" -o guest guest.c -ldl -pthread && ./guest "$shared" ||
     fail "dlopen from C"
 
 # ---- Python ----
@@ -168,7 +168,7 @@ napi_register_module_v1(napi_env env, napi_value exports)
     return result;
 }
 END
-"$cc" -std=gnu11 -O1 -fPIC -shared -I"$KILN_SRC/include" -o addon.node addon.c \
+"$cc" -std=gnu23 -O1 -fPIC -shared -I"$KILN_SRC/include" -o addon.node addon.c \
     -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" -lkiln &&
     node -e 'process.exit(require("./addon.node") === 42 ? 0 : 1)' || fail "an addon of Node"
 

@@ -22,7 +22,7 @@ run() {
         return
     fi
     blocks c "$2" >example.c
-    ${KILN_CC:-gcc} -std=c11 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
+    ${KILN_CC:-gcc} -std=c23 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
         -I"$KILN_SRC/include" -o example example.c -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" \
         -lkiln-client -lkiln && ./example
 }

@@ -21,7 +21,7 @@ expect() {
 
 # program NAME LIBRARY -- compile and run NAME.c
 program() {
-    "${KILN_CC:-gcc}" -std=c11 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
+    "${KILN_CC:-gcc}" -std=c23 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
         -I"$KILN_SRC/include" -o "$1" "$1.c" -L"$KILN_BUILD/lib" -lkiln-sql "-l$2" && "./$1"
 }
 
