@@ -21,7 +21,7 @@ enum {
     OWNER_SPACE = INT32_MAX, /* of the owner's locks; no container has this number */
 };
 
-_Static_assert(sizeof(((struct partition_claim *)0)->digest) == INDEX_DIGEST_BYTES, "its size");
+static_assert(sizeof(((struct partition_claim *)0)->digest) == INDEX_DIGEST_BYTES, "its size");
 
 struct global {
     kiln_index index;

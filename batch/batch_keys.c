@@ -16,7 +16,7 @@
 enum { PIECE_BYTES = 4 << 20 }; /* of a large value */
 enum { COUNTED_KEYS = 10000 };  /* by a range delete */
 
-_Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
+static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
 
 bool
 batch__is_reserved(const struct batch_step *step, const char *collection)

@@ -18,7 +18,7 @@
 enum { DATABASE, MODE, SETTINGS, LAST_ID, WAIT_MS, TEXT, VALUES };
 enum { RESULT_BYTES_MAX = 256 << 20, WORDS_MAX = 1 << 20 };
 
-_Static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
+static_assert(VALUES + 1 == BATCH_SQL_REQUEST_WORDS, "the words of a request");
 
 struct run {
     struct batch_sql_session *session;

@@ -140,7 +140,7 @@ out:
     NUMBER(database.stalls[n].stalls), NUMBER(database.stalls[n].stall_ns), \
     NUMBER(database.stalls[n].stall_max_ns)
 
-_Static_assert(KILN_STALLS_MAX == 16, "each has a row");
+static_assert(KILN_STALLS_MAX == 16, "each has a row");
 
 /* What kiln stat, list and export show. */
 static const struct member {

@@ -22,14 +22,14 @@
 #include "ftk/text.h"
 #include "protocol/partitions/partition_claim.h"
 
-_Static_assert(PARTITION_SCHEMA_NAME_MAX == KILN_NAME_MAX &&
-                   PARTITION_SCHEMA_PARTS_MAX == KILN_INDEX_PARTS_MAX &&
-                   PARTITION_SCHEMA_DEPTH_MAX == KILN_RECORD_DEPTH_MAX &&
-                   (int)PARTITION_ANY == (int)KILN_ANY,
-               "partition_schema.h repeats the limits of kiln.h");
+static_assert(PARTITION_SCHEMA_NAME_MAX == KILN_NAME_MAX &&
+                  PARTITION_SCHEMA_PARTS_MAX == KILN_INDEX_PARTS_MAX &&
+                  PARTITION_SCHEMA_DEPTH_MAX == KILN_RECORD_DEPTH_MAX &&
+                  (int)PARTITION_ANY == (int)KILN_ANY,
+              "partition_schema.h repeats the limits of kiln.h");
 
-_Static_assert(PARTITION_SETTING_BYTES_MAX >= KILN_NAME_MAX + 1 + SCHEMA_COLUMNS_BYTES_MAX,
-               "no operation needs more of edit.names than a setting");
+static_assert(PARTITION_SETTING_BYTES_MAX >= KILN_NAME_MAX + 1 + SCHEMA_COLUMNS_BYTES_MAX,
+              "no operation needs more of edit.names than a setting");
 
 enum { OPERATIONS_MAX = 1024 }; /* of one change; it is validated on the loop */
 

@@ -25,7 +25,7 @@ batch_sql_schema_refuse(struct batch_step *step)
 
 /* ---- the INTEGER PRIMARY KEY of a record that a batch writes ---- */
 
-_Static_assert(SQL_KEYS_END == PARTITION_KEYS_END, "the same keys are ids in every database");
+static_assert(SQL_KEYS_END == PARTITION_KEYS_END, "the same keys are ids in every database");
 
 ftk_status
 batch_sql_key_load(struct batch_step *step)

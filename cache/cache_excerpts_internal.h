@@ -14,7 +14,7 @@ enum {
 };
 
 struct cache__stripe {
-    _Alignas(64) struct ftk_mutex mutex; /* guards the shelves with this remainder */
+    alignas(64) struct ftk_mutex mutex; /* guards the shelves with this remainder */
     _Atomic uint64_t hits;
     uint32_t waits; /* of lookups, for the mutex */
 };

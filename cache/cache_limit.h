@@ -14,7 +14,6 @@
 #define CACHE_CACHE_LIMIT_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ftk/status.h"

@@ -3,7 +3,6 @@
 #ifndef CACHE_TESTING_H
 #define CACHE_TESTING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*

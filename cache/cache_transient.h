@@ -3,8 +3,6 @@
 #ifndef CACHE_TRANSIENT_H
 #define CACHE_TRANSIENT_H
 
-#include <stdbool.h>
-
 /* Whether the pages that this thread creates, or reads with cache_read_runs, are *transient*.  Once
  * clean, such a page is evicted like one that only a scan has read.  Returns the old setting. */
 bool cache_thread_transient(bool transient);

@@ -35,7 +35,7 @@ struct local {
 static struct local *
 local(void)
 {
-    static _Thread_local struct local own;
+    static thread_local struct local own;
 
 #ifdef FTK_SCHEDULE
     if (ftk_schedule_local(sizeof(own)) != NULL)

@@ -7,7 +7,7 @@
  */
 #include "client/client_internal.h"
 
-static _Thread_local struct {
+static thread_local struct {
     unsigned depth; /* of public calls */
     struct ftk_error saved, last;
 } errors;

@@ -80,8 +80,8 @@ numbers_compare(const kiln_datum *a, const kiln_datum *b)
         return (isnan(x) != 0) - (isnan(y) != 0);
     if (x != y || (a->type == KILN_DOUBLE && b->type == KILN_DOUBLE))
         return (x > y) - (x < y);
-    left = a->type == KILN_DOUBLE ? (__typeof__(left))x : a->integer;
-    right = b->type == KILN_DOUBLE ? (__typeof__(right))y : b->integer;
+    left = a->type == KILN_DOUBLE ? (typeof(left))x : a->integer;
+    right = b->type == KILN_DOUBLE ? (typeof(right))y : b->integer;
     return (left > right) - (left < right);
 }
 

@@ -374,7 +374,7 @@ client_reply_find(const kiln_reply *map, const char *name)
 const kiln_error *
 kiln_client_error(void)
 {
-    static _Thread_local kiln_error error;
+    static thread_local kiln_error error;
     const struct ftk_error *last = client__error_last();
 
     error = (kiln_error){last->status, last->os_errno, last->file, last->line, last->text};

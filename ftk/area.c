@@ -29,7 +29,7 @@ enum {
     LOCK_ON_FAULT = 1, /* MLOCK_ONFAULT */
 };
 
-_Static_assert(FTK_AREA_UNIT == 1 << UNIT_BITS, "one entry per unit");
+static_assert(FTK_AREA_UNIT == 1 << UNIT_BITS, "one entry per unit");
 
 struct leaf {
     _Atomic(void *) owners[LEAF_UNITS];

@@ -12,7 +12,6 @@
 #ifndef FTK_AREA_H
 #define FTK_AREA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

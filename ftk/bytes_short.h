@@ -3,8 +3,6 @@
 #ifndef FTK_BYTES_SHORT_H
 #define FTK_BYTES_SHORT_H
 
-#include <stdbool.h>
-
 #include "ftk/bytes.h"
 
 /* Four words that overlap to cover 4 to 16 bytes.  The size causes no branch. */

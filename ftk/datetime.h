@@ -8,7 +8,6 @@
 #ifndef FTK_DATETIME_H
 #define FTK_DATETIME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <time.h>

@@ -7,7 +7,6 @@
 #ifndef FTK_DECIMAL_H
 #define FTK_DECIMAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ftk/text.h"

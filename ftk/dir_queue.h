@@ -15,8 +15,6 @@
 #ifndef FTK_DIR_QUEUE_H
 #define FTK_DIR_QUEUE_H
 
-#include <stdbool.h>
-
 struct ftk_dir;
 struct ftk_dir_queue;
 

@@ -25,7 +25,7 @@ struct map_request {
 struct map_extent {
     uint64_t offset, physical, size, reserved[4];
 };
-_Static_assert(sizeof(struct map_request) == 32 && sizeof(struct map_extent) == 56, "FIEMAP");
+static_assert(sizeof(struct map_request) == 32 && sizeof(struct map_extent) == 56, "FIEMAP");
 #define MAP_IOCTL _IOWR('f', 11, struct map_request)
 
 int

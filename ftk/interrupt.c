@@ -10,7 +10,7 @@
 #include "ftk/clock.h"
 #include "ftk/disk_internal.h"
 
-static _Thread_local struct {
+static thread_local struct {
     int (*interrupted)(void *context);
     void *context;
     uint64_t due_ns;

@@ -164,7 +164,7 @@ record_decode(const uint8_t *block, enum lease_sector sector)
 int
 ftk__lease_read(const struct lease_file *file, struct lease_records *records_out)
 {
-    _Alignas(LEASE_BLOCK_BYTES) uint8_t block[LEASE_BLOCK_BYTES];
+    alignas(LEASE_BLOCK_BYTES) uint8_t block[LEASE_BLOCK_BYTES];
     ssize_t size = file->direct_fd >= 0 ? pread(file->direct_fd, block, sizeof(block), 0) : -1;
 
     *records_out = (struct lease_records){0};
@@ -191,7 +191,7 @@ int
 ftk__lease_write(const struct lease_file *file, enum lease_sector sector,
                  const struct lease_record *record)
 {
-    _Alignas(LEASE_BLOCK_BYTES) uint8_t bytes[LEASE_SECTOR_BYTES] = {0};
+    alignas(LEASE_BLOCK_BYTES) uint8_t bytes[LEASE_SECTOR_BYTES] = {0};
     const off_t at = LEASE_AT + (off_t)sector * LEASE_SECTOR_BYTES;
     ssize_t size;
 

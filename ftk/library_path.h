@@ -4,7 +4,6 @@
 #define FTK_LIBRARY_PATH_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Its name without the folder.  It is empty if the code is a part of the program itself. */
 const char *ftk_library_name(void);

@@ -21,9 +21,9 @@ enum { SCRYPT_R = 8 };
     F(EVP_CIPHER_get0_provider)                                                                    \
     F(OSSL_PROVIDER_get0_provider_ctx)                                                             \
     F(OSSL_PROVIDER_query_operation)
-#define MEMBER(name) __typeof__(name) *(name);
+#define MEMBER(name) typeof(name) *(name);
 #define FIND(name)                                                                                 \
-    lib.name = (__typeof__(name) *)dlsym(library, #name);                                          \
+    lib.name = (typeof(name) *)dlsym(library, #name);                                              \
     complete &= lib.name != NULL;
 
 static struct {
@@ -126,7 +126,7 @@ load(void)
     if (library == NULL)
         return;
     FUNCTIONS(FIND)
-    lib.EVP_PBE_scrypt = (__typeof__(EVP_PBE_scrypt) *)dlsym(library, "EVP_PBE_scrypt");
+    lib.EVP_PBE_scrypt = (typeof(EVP_PBE_scrypt) *)dlsym(library, "EVP_PBE_scrypt");
     if (!complete)
         (void)snprintf(failure, sizeof(failure), "libcrypto lacks a function that kiln calls");
     else if (!is_running())

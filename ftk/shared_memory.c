@@ -246,7 +246,7 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
 }
 
 static ftk_status
-unreachable(void)
+unreachable_fail(void)
 {
     return FTK_ANSWER(FTK_NOTFOUND, "the shared memory is not in this process's " ROOT);
 }
@@ -260,10 +260,10 @@ path_open(struct ftk_shared_memory *memory, struct path path, bool writable)
     const ftk_status rc = ftk_file_open(ftk_disk_native(), path.text, flags, &file);
 
     if (rc != FTK_OK)
-        return rc == FTK_INVALID ? unreachable() : rc;
+        return rc == FTK_INVALID ? unreachable_fail() : rc;
     if (!ftk_identity_same(&file->identity, &wanted)) {
         ftk_file_close(file);
-        return unreachable();
+        return unreachable_fail();
     }
     memory->file = file;
     use_announce(memory);
@@ -277,7 +277,7 @@ own_descriptor_open(struct ftk_shared_memory *memory, bool writable)
     const struct path path = file_path(&memory->address);
     const char *name = path.text + strlen(ROOT);
     DIR *stream = opendir("/proc/self/fd");
-    ftk_status rc = unreachable();
+    ftk_status rc = unreachable_fail();
     const struct dirent *entry;
 
     if (stream == NULL)
@@ -310,7 +310,7 @@ ftk_shared_memory_open(struct ftk_shared_memory *memory, bool writable)
 struct message {
     char byte;
     struct iovec part;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
     struct msghdr header;
 };
 
@@ -429,7 +429,7 @@ ftk_shared_memory_fetch(struct ftk_shared_memory *memory, bool writable, const s
     int fd;
 
     if (!meet(dir, name, descriptor_receive, &fd))
-        return unreachable();
+        return unreachable_fail();
     const ftk_status rc = path_open(memory, descriptor_path(fd), writable);
 
     (void)close(fd);

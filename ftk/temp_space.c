@@ -10,7 +10,7 @@ enum {
     WRITER_PART = 16,
 };
 
-static _Thread_local struct ftk_temp_quota thread_quota;
+static thread_local struct ftk_temp_quota thread_quota;
 
 void
 ftk_temp_quota_set(struct ftk_temp_quota quota)

@@ -43,9 +43,9 @@ enum {
     F(ZSTD_decompress_usingDDict)                                                                  \
     F(ZSTD_getErrorCode)                                                                           \
     F(ZDICT_trainFromBuffer)
-#define MEMBER(name) __typeof__(name) *(name);
+#define MEMBER(name) typeof(name) *(name);
 #define FIND(name)                                                                                 \
-    lib.name = (__typeof__(name) *)dlsym(library, #name);                                          \
+    lib.name = (typeof(name) *)dlsym(library, #name);                                              \
     complete &= lib.name != NULL;
 
 static struct {
@@ -77,7 +77,7 @@ load(void)
     FUNCTIONS(FIND)
     if (!complete)
         (void)snprintf(failure, sizeof(failure), LIBRARY " is too old");
-    lib.ZDICT_trainFromBuffer_fastCover = (__typeof__(ZDICT_trainFromBuffer_fastCover) *)dlsym(
+    lib.ZDICT_trainFromBuffer_fastCover = (typeof(ZDICT_trainFromBuffer_fastCover) *)dlsym(
         library, "ZDICT_trainFromBuffer_fastCover");
 }
 

@@ -14,7 +14,6 @@
 #ifndef PROTOCOL_CLUSTER_ID_H
 #define PROTOCOL_CLUSTER_ID_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

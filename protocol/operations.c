@@ -7,7 +7,7 @@
      flags, ((flags)&BATCH_WRITES) != 0},
 static const struct batch_operation operations[BATCH_OPS] = {BATCH_OPERATIONS(ROW)};
 
-#define ARITY_CHECK(name, arity, scope, flags) _Static_assert((arity) <= BATCH_ARITY_MAX, #name);
+#define ARITY_CHECK(name, arity, scope, flags) static_assert((arity) <= BATCH_ARITY_MAX, #name);
 BATCH_OPERATIONS(ARITY_CHECK)
 
 /* Names have only capital letters, and match in any case. */

@@ -18,7 +18,6 @@
 #ifndef PROTOCOL_REQUEST_ID_H
 #define PROTOCOL_REQUEST_ID_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define REQUEST_ID_TIMED "kiln@" /* the prefix of a timed name */

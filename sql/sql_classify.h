@@ -3,8 +3,6 @@
 #ifndef BINDINGS_SQL_CLASSIFY_H
 #define BINDINGS_SQL_CLASSIFY_H
 
-#include <stdbool.h>
-
 /* May the first statement of the text add data?  Every writing one may, except for DELETE, DROP
  * and ALTER TABLE ... DROP. */
 bool sql_statement_adds(const char *text);

@@ -165,7 +165,7 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 
 /* ---- sql_forms.c, sql_join.c ----------------------------------------------------------------- */
 
-_Static_assert((int)SQL_HINT_CONVERTED < (int)SQL_SEEK_CODE, "each hint has its own code");
+static_assert((int)SQL_HINT_CONVERTED < (int)SQL_SEEK_CODE, "each hint has its own code");
 /* sql_operand_bind for a hint. */
 kiln_status sql_forms_bind(const struct sql_binding *binding, const struct sql_column *column,
                            const struct sql_condition *condition, sqlite3_value *value,

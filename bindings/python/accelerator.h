@@ -21,7 +21,6 @@
 
 #include <assert.h>
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 
@@ -79,7 +78,7 @@
     X(SqliteRow) X(adapt) X(adapters) X(converters) X(describe) X(float_text) X(stand_in) \
     X(RemoteSession) X(prepare_cached) X(getsignal) X(default_int_handler)
 
-#define FUNCTION_MEMBER(name) __typeof__(name) *(name);
+#define FUNCTION_MEMBER(name) typeof(name) *(name);
 #define NAME_INDEX(name) NAME_##name,
 #define IMPORT_INDEX(name) IMPORT_##name,
 struct library {

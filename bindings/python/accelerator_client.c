@@ -131,7 +131,7 @@ batch_fill(kiln_client_batch *batch, PyObject *operations, kiln_status *status_o
 static PyObject *
 accelerator_transact(PyObject *module, PyObject *args)
 {
-    __typeof__(kiln_client_transact) *function;
+    typeof(kiln_client_transact) *function;
     kiln_client_batch *batch = NULL;
     PyObject *operations, *error_new;
     kiln_reply *reply = NULL;

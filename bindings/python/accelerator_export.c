@@ -94,7 +94,7 @@ export_columns(PyObject *self, PyObject *args)
 }
 
 static PyObject *
-bytes_pass(PyObject *self, PyObject *bytes, __typeof__(arrow_out_json) *function)
+bytes_pass(PyObject *self, PyObject *bytes, typeof(arrow_out_json) *function)
 {
     const char *data = PyBytes_AsString(bytes);
 

@@ -18,8 +18,8 @@ enum {
 
 static unsigned forks; /* between the process that loaded the module and this one */
 static uint64_t thread_count;
-static _Thread_local uint64_t own_serial;
-static _Thread_local struct call *detached; /* this thread's call, while it is in the library */
+static thread_local uint64_t own_serial;
+static thread_local struct call *detached; /* this thread's call, while it is in the library */
 
 uint64_t
 thread_serial(void)

@@ -8,7 +8,7 @@
 #include "ftk/mem.h"
 
 enum { VALUE_TEXT_BYTES = 48, NAME_SHOWN_MAX = 128 };
-_Static_assert((int)VALUE_TEXT_BYTES >= (int)SQL_TIME_BYTES, "a date-time must fit");
+static_assert((int)VALUE_TEXT_BYTES >= (int)SQL_TIME_BYTES, "a date-time must fit");
 
 ftk_status
 client_sql_text_check(const char *text)

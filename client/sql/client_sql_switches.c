@@ -96,7 +96,7 @@ client_sql_switches_note(kiln_client *client, const char *text)
 const char *
 kiln_client_pragmas(const kiln_client *client)
 {
-    static _Thread_local char text[SQL_SWITCHES_BYTES];
+    static thread_local char text[SQL_SWITCHES_BYTES];
 
     sql_switches_write(0, client->switches, text);
     return text;

@@ -33,7 +33,7 @@ struct db_binding {
 static pthread_once_t key_once = PTHREAD_ONCE_INIT;
 static pthread_key_t key;
 static bool has_key;
-static _Thread_local struct group *current;
+static thread_local struct group *current;
 
 void
 kiln_interrupt_set(int (*interrupted)(void *context), void *context)

@@ -128,7 +128,7 @@ void arrow_types_change(kiln_slice earlier, const char *column, const char *form
 #define ARROW_OUT_FUNCTIONS(X) \
     X(new) X(release) X(columns) X(remember) X(recall) X(rows) X(container) X(json) \
     X(finish) X(stream) X(names) X(shapes)
-#define ARROW_OUT_MEMBER(name) __typeof__(arrow_out_##name) *name;
+#define ARROW_OUT_MEMBER(name) typeof(arrow_out_##name) *name;
 struct arrow_out_calls {
     ARROW_OUT_FUNCTIONS(ARROW_OUT_MEMBER)
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/arrow/arrow_out_types.c -- exact conversions of stored values to a remembered type. */
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -288,8 +289,7 @@ static bool
 microseconds_convert(const struct arrow_target *target, int64_t time, uint8_t *value_out)
 {
     if (target->unit_ns == 1)
-        return !__builtin_mul_overflow(time, 1000, &time) &&
-               integer_convert(target, time, value_out);
+        return !ckd_mul(&time, time, 1000) && integer_convert(target, time, value_out);
     const int64_t unit = target->unit_ns / 1000;
     return time % (unit * target->multiple) == 0 && integer_convert(target, time / unit, value_out);
 }

@@ -6,6 +6,7 @@
  * validated where they are read.  A list gets the marks that the same JSON array would get.
  */
 #include <inttypes.h>
+#include <stdckdint.h>
 
 #include "engine/arrow/arrow_reader_internal.h"
 
@@ -312,8 +313,7 @@ list_range(const struct arrow_cell *cell, int64_t *start_out, int64_t *end_out)
         end = start + width;
     else if (cell->node->kind == ARROW_IN_LIST)
         end = arrow__integer(buffers[1], cell->at + 1, width, false);
-    else if (__builtin_add_overflow(start, arrow__integer(buffers[2], cell->at, width, false),
-                                    &end))
+    else if (ckd_add(&end, start, arrow__integer(buffers[2], cell->at, width, false)))
         end = -1;
     *start_out = start;
     *end_out = end;

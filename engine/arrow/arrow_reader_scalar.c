@@ -2,6 +2,7 @@
 /* engine/arrow/arrow_reader_scalar.c -- one Arrow scalar as a value of kiln, without loss. */
 #include <inttypes.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -255,7 +256,7 @@ microseconds_read(const struct arrow_node *node, int64_t ticks, char *text, kiln
     if (node->unit_ns == 1) {
         ns = (ticks % 1000 + 1000) % 1000;
         microseconds = ticks / 1000 - (ticks % 1000 < 0);
-    } else if (__builtin_mul_overflow(ticks, node->unit_ns / 1000, &microseconds)) {
+    } else if (ckd_mul(&microseconds, ticks, node->unit_ns / 1000)) {
         return arrow__refuse(node, FTK_CONSTRAINT,
                              "%" PRId64 " is beyond the limit of 292,000 years", ticks);
     }

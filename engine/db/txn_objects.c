@@ -38,7 +38,7 @@ place_leave(struct txn_place *place)
 static inline struct txn_place *
 place_find(kiln_db *db, bool write)
 {
-    static _Thread_local uint8_t last[2];
+    static thread_local uint8_t last[2];
     struct txn_place *const places = db->places + (write ? 0 : DB_WRITER_PLACES);
     const uint8_t hint = last[write];
 

@@ -8,8 +8,6 @@
 #ifndef ENGINE_FEED_H
 #define ENGINE_FEED_H
 
-#include <stdbool.h>
-
 #include "kiln_feed.h"
 
 /* Of a position's text with its NUL: 80 for the numbers, and a key in hexadecimal. */

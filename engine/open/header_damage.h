@@ -3,8 +3,6 @@
 #ifndef ENGINE_OPEN_HEADER_DAMAGE_H
 #define ENGINE_OPEN_HEADER_DAMAGE_H
 
-#include <stdbool.h>
-
 #include "ftk/status.h"
 #include "kiln.h"
 

@@ -5,7 +5,7 @@
 #include "engine/open/suspend.h"
 #include "engine/txn/db_share.h"
 
-static _Thread_local bool announced;
+static thread_local bool announced;
 
 struct ftk_file *
 passing_announce(const char *path)

@@ -7,6 +7,8 @@
  * Groups and the sorter take in all their input during the first kiln_query_next.  Without them,
  * each call reads only as much as fills a batch.
  */
+#include <stdckdint.h>
+
 #include "engine/query/query_internal.h"
 #include "engine/query/query_partial.h"
 #include "ftk/interrupt.h"
@@ -201,7 +203,7 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     query->wary = false;
     query->skip = known.offset;
     query->left = known.limit == 0 ? UINT64_MAX : known.limit;
-    if (__builtin_add_overflow(query->left, query->skip, &query->wanted))
+    if (ckd_add(&query->wanted, query->left, query->skip))
         query->wanted = UINT64_MAX;
     FTK_TRY(query_enter(query, txn, true));
     if (query->partial_count > 0)

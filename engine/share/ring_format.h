@@ -54,7 +54,7 @@ enum ring_claim { RING_OFFERED = 1, RING_TAKEN = 2, RING_WITHDRAWN = 3, RING_CLA
 
 /* One commit, at its sequence modulo RING_ENTRIES. */
 struct ring_entry {
-    _Alignas(64) _Atomic uint64_t checksum; /* of the sequence, generation, flags and bytes */
+    alignas(64) _Atomic uint64_t checksum; /* of the sequence, generation, flags and bytes */
     _Atomic uint64_t generation;
     _Atomic uint64_t offset; /* of its operations, modulo RING_BYTES; they do not wrap */
     _Atomic uint32_t size;
@@ -110,16 +110,16 @@ struct ring_shared {
     _Atomic uint64_t vacated_lsn; /* the end of the log */
 
     /* Sequences that the owner advances: durable <= written <= published <= head. */
-    _Alignas(64) _Atomic uint64_t published; /* readers see it */
-    _Atomic uint64_t written;                /* the log file has it too */
-    _Atomic uint64_t durable;                /* the device has it; it may lag */
+    alignas(64) _Atomic uint64_t published; /* readers see it */
+    _Atomic uint64_t written;               /* the log file has it too */
+    _Atomic uint64_t durable;               /* the device has it; it may lag */
     _Atomic uint64_t generation;
 
-    _Alignas(64) _Atomic uint32_t published_bell;
+    alignas(64) _Atomic uint32_t published_bell;
     _Atomic uint32_t sleepers; /* a bit for each awaited sequence, modulo 32 */
 
     /* Requests to the owner. */
-    _Alignas(64) _Atomic uint32_t work_bell;
+    alignas(64) _Atomic uint32_t work_bell;
     _Atomic uint32_t checkpoint_wanted;
     _Atomic uint32_t checkpoint_urgent; /* a writer waits for the next one */
     _Atomic uint64_t wake_at;           /* its thread sleeps until `head` is this; 0: it is awake */
@@ -128,17 +128,17 @@ struct ring_shared {
     _Atomic uint64_t pulse; /* the owner increments it regularly */
 
     /* The writer lock: ring_lock.c.  Its holder advances `head`. */
-    _Alignas(64) _Atomic uint64_t holder;
+    alignas(64) _Atomic uint64_t holder;
     _Atomic uint64_t head;
     _Atomic uint64_t barrier;        /* the last commit that is RING_LARGE or RING_ALTERS */
     _Atomic uint64_t withdrawn;      /* the last commit that its guest has withdrawn */
     _Atomic uint64_t volume;         /* bytes of operations in all commits */
     _Atomic uint32_t holder_process; /* for messages */
-    _Alignas(64) _Atomic uint64_t tickets;
+    alignas(64) _Atomic uint64_t tickets;
     _Atomic uint32_t lock_bell;
     _Atomic uint32_t waiters_used; /* no later element of `waiters` has ever been used */
     _Atomic uint64_t offered_ns;   /* when the first waiter was last told that the lock is free */
-    _Alignas(64) _Atomic uint64_t waiters[RING_WAITERS]; /* tickets; 0: free */
+    alignas(64) _Atomic uint64_t waiters[RING_WAITERS]; /* tickets; 0: free */
     _Atomic uint64_t waiter_tokens[RING_WAITERS];
 
     _Atomic char reason[FTK_ERROR_TEXT_MAX]; /* of the last verdict or of the failure */

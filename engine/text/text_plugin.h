@@ -3,7 +3,6 @@
 #ifndef ENGINE_TEXT_PLUGIN_H
 #define ENGINE_TEXT_PLUGIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

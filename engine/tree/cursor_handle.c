@@ -24,10 +24,10 @@ enum {
 /* The low bits of `top` are the index of a free slot, or 0.  The others count changes, so that a
  * pop fails if the same slot was popped and pushed meanwhile. */
 struct free_stack {
-    _Alignas(LINE_BYTES) uint64_t top;
+    alignas(LINE_BYTES) uint64_t top;
 };
 
-_Alignas(LINE_BYTES) struct handle_slot cursor_handle_first[HANDLE_CHUNK_SLOTS];
+alignas(LINE_BYTES) struct handle_slot cursor_handle_first[HANDLE_CHUNK_SLOTS];
 struct handle_slot *cursor_handle_chunks[HANDLE_SLOTS_MAX / HANDLE_CHUNK_SLOTS] = {
     cursor_handle_first};
 kiln_cursor cursor_ended = {.renewed = true};

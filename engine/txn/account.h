@@ -18,7 +18,6 @@
 #define ENGINE_ACCOUNT_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

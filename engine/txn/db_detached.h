@@ -5,7 +5,6 @@
 #define ENGINE_DB_DETACHED_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "kiln.h"

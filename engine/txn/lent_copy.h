@@ -15,7 +15,6 @@
 #ifndef ENGINE_LENT_COPY_H
 #define ENGINE_LENT_COPY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -27,7 +26,7 @@ struct lent_copy {
     uint32_t references;
     size_t size, capacity;
     struct lent_copies *owner; /* of the transaction that made it, which it does not outlive */
-    _Alignas(16) uint8_t bytes[];
+    alignas(16) uint8_t bytes[];
 };
 
 struct lent_copies {

@@ -3,7 +3,6 @@
 #ifndef ENGINE_TXN_FEED_H
 #define ENGINE_TXN_FEED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #define ENGINE_USAGE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "engine/txn/account.h"

@@ -13,7 +13,6 @@
 #ifndef ENGINE_WRITER_MODE_H
 #define ENGINE_WRITER_MODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -3,8 +3,6 @@
 #ifndef ENGINE_WRITER_OBSERVER_H
 #define ENGINE_WRITER_OBSERVER_H
 
-#include <stdbool.h>
-
 enum writer_state { WRITER_FREE, WRITER_WAITS, WRITER_HOLDS };
 
 /*

@@ -12,7 +12,6 @@
 #ifndef KILN_SHAPES_H
 #define KILN_SHAPES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

@@ -7,6 +7,7 @@
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,7 +72,7 @@ end_send(void)
 }
 
 /* No destructor runs, because that of a writer would add a footer to an incomplete file. */
-static _Noreturn void
+[[noreturn]] static void
 host_exit(ftk_status status)
 {
     uint8_t body[1 + FTK_ERROR_TEXT_MAX] = {(uint8_t)status};
@@ -229,7 +230,7 @@ batches_send(int64_t row, int64_t skip)
         if (batch.release == NULL)
             break;
         rc = parquet_batch_send(&host.sender, &host.schema, &batch, skip > row ? skip - row : 0);
-        if (rc == FTK_OK && __builtin_add_overflow(row, batch.length, &row))
+        if (rc == FTK_OK && ckd_add(&row, row, batch.length))
             rc = FTK_FAIL(FTK_INVALID, "the file is damaged: it declares too many rows");
         batch.release(&batch);
         if (rc != FTK_OK)

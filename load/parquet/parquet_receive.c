@@ -29,7 +29,7 @@ static ftk_status
 bytes_receive(int socket, ftk_status (*interrupted)(void), struct iovec to, int *descriptor_inout)
 {
     while (to.iov_len > 0) {
-        _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+        alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
         struct msghdr header = {.msg_iov = &to,
                                 .msg_iovlen = 1,
                                 .msg_control = control,

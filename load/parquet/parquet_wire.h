@@ -65,7 +65,7 @@ struct parquet_message {
     _Atomic uint64_t references;
     struct parquet_header header;
     int descriptor; /* that came with it, or -1; the receiver closes it */
-    _Alignas(16) uint8_t body[];
+    alignas(16) uint8_t body[];
 };
 
 /*

@@ -64,9 +64,9 @@ enum {
     F(archive_read_support_format_raw)                                                             \
     F(archive_read_support_format_tar)                                                             \
     F(archive_read_support_format_zip_streamable)
-#define MEMBER(name) __typeof__(name) *(name);
+#define MEMBER(name) typeof(name) *(name);
 #define FIND(name)                                                                                 \
-    lib.name = (__typeof__(name) *)dlsym(library, #name);                                          \
+    lib.name = (typeof(name) *)dlsym(library, #name);                                              \
     complete &= lib.name != NULL;
 
 static struct {

@@ -206,7 +206,7 @@ load_plugin_receive(struct load_plugin *plugin, struct parquet_message **message
 static ftk_status
 bytes_send(struct load_plugin *plugin, struct ftk_span bytes, int descriptor)
 {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
     struct parquet_message *message;
     ftk_status rc = FTK_OK;
 

@@ -296,8 +296,8 @@ struct input_row {
 
 /* Whole records of the input, and everything that a thread needs to parse them. */
 struct input_chunk {
-    _Alignas(128) struct ftk_task task; /* its items are its records */
-    uint64_t number;                    /* in this pass */
+    alignas(128) struct ftk_task task; /* its items are its records */
+    uint64_t number;                   /* in this pass */
     bool is_parsed;
     const struct load_input *input;
     struct input_fields fields; /* a private copy */
@@ -750,7 +750,7 @@ struct load_input {
     bool has_decimal_comma; /* its separator or one of its columns suggests that */
 
     /* The rest belongs to the caller's thread. */
-    _Alignas(128) struct input_fields fields;
+    alignas(128) struct input_fields fields;
     struct load_target *target;
     uint32_t retypes; /* counts the bindings that outdate the chunks which were parsed before */
     kiln_type default_type;  /* of --type "*:TYPE", or 0 */

@@ -8,7 +8,6 @@
 #ifndef LOAD_INPUT_SCAN_H
 #define LOAD_INPUT_SCAN_H
 
-#include <stdbool.h>
 #ifdef __SSE2__
 #include <emmintrin.h>
 #endif

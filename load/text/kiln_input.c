@@ -232,7 +232,7 @@ out:
 ftk_status
 input__create(int fd, const struct load_input_options *options, struct load_input **input_out)
 {
-    struct load_input *input = aligned_alloc(_Alignof(struct load_input), sizeof(*input));
+    struct load_input *input = aligned_alloc(alignof(struct load_input), sizeof(*input));
     struct input_source *source;
 
     *input_out = input;

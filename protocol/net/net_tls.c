@@ -300,7 +300,7 @@ net_tls_check_node(SSL_CTX *context, struct net_tls_expiry *expiry_out)
 /* ---- handshakes ---- */
 
 /* OpenSSL discards a refused chain, so the callback describes it for net_tls_explain. */
-static _Thread_local char handshake_fault[FAULT_MAX];
+static thread_local char handshake_fault[FAULT_MAX];
 
 static int
 other_verify(int valid, X509_STORE_CTX *check)

@@ -21,7 +21,7 @@ struct partition_claim {
 
 enum { PARTITION_CLAIM_KEY_BYTES = 20, PARTITION_CLAIM_BYTES = 29 };
 enum { PARTITION_CLAIM_BATCH_BYTES_MAX = 16 << 20 }; /* of a batch that begins with CLAIM */
-_Static_assert(sizeof(struct partition_claim) == PARTITION_CLAIM_BYTES, "it has no padding");
+static_assert(sizeof(struct partition_claim) == PARTITION_CLAIM_BYTES, "it has no padding");
 
 static inline struct ftk_span
 partition_claim_key(const struct partition_claim *claim)

@@ -3,6 +3,7 @@
 #include "protocol/partitions/partition_record.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "ftk/decimal.h"
@@ -250,9 +251,8 @@ id_read(struct json_route *json)
 
     *id = 0;
     for (size_t i = 0; i < text.size && valid; i++)
-        valid = text.bytes[i] >= '0' && text.bytes[i] <= '9' &&
-                !__builtin_mul_overflow(*id, 10, id) &&
-                !__builtin_add_overflow(*id, text.bytes[i] - '0', id);
+        valid = text.bytes[i] >= '0' && text.bytes[i] <= '9' && !ckd_mul(id, *id, 10) &&
+                !ckd_add(id, *id, text.bytes[i] - '0');
     if (rc == FTK_OK && (!valid || *id == 0))
         rc = FTK_FAIL(FTK_INVALID, "$id must be an integer from 1 to 2^64-1");
     return rc;

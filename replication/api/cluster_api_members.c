@@ -27,7 +27,7 @@ struct list_call {
     uint32_t capacity, count;
 };
 
-_Static_assert(KILN_NODES_MAX == MEMBERS_CLUSTER_MAX, "kiln_cluster.h states the limit");
+static_assert(KILN_NODES_MAX == MEMBERS_CLUSTER_MAX, "kiln_cluster.h states the limit");
 
 /* ---- adding and removing ---- */
 

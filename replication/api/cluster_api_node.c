@@ -24,9 +24,9 @@ enum {
     POLL_MS = 10, /* between steps of a waiting call, if nothing happens */
 };
 
-_Static_assert(KILN_ADDRESS_BYTES == MEMBERS_ADDRESS_MAX && KILN_MEMBERS_MAX == MEMBERS_MAX &&
-                   KILN_DB_NAME_MAX == CATALOG_NAME_MAX,
-               "kiln_cluster.h states the limits");
+static_assert(KILN_ADDRESS_BYTES == MEMBERS_ADDRESS_MAX && KILN_MEMBERS_MAX == MEMBERS_MAX &&
+                  KILN_DB_NAME_MAX == CATALOG_NAME_MAX,
+              "kiln_cluster.h states the limits");
 
 /* ---- calls ---- */
 
@@ -167,8 +167,8 @@ call_answer(kiln_node *owner, ftk_status status)
 const kiln_error *
 kiln_node_error(kiln_node *owner)
 {
-    static _Thread_local struct ftk_error last; /* another thread may fail while it is read */
-    static _Thread_local kiln_error shown;
+    static thread_local struct ftk_error last; /* another thread may fail while it is read */
+    static thread_local kiln_error shown;
 
     ftk_mutex_lock(&owner->mutex);
     last = owner->call_error;

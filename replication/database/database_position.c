@@ -12,8 +12,8 @@
 
 enum { FORMAT = 1, SLOT_BYTES = 12 << 10, SLOT_HEAD_BYTES = 12 };
 
-_Static_assert(SLOT_HEAD_BYTES + 33 + POSITION_NOTE_MAX + 16 * DATABASE_TERMS_MAX <= SLOT_BYTES,
-               "a slot holds the largest position");
+static_assert(SLOT_HEAD_BYTES + 33 + POSITION_NOTE_MAX + 16 * DATABASE_TERMS_MAX <= SLOT_BYTES,
+              "a slot holds the largest position");
 
 void
 position_copy(struct position *to, const struct position *from)

@@ -13,10 +13,10 @@
 
 #include "replication/node/cluster_node_internal.h"
 
-_Static_assert(CATALOG_STREAM_FIRST > NODE_GROUPS_MAX && CATALOG_STREAM_END <= RFL_STREAMS_MAX,
-               "databases have streams of their own");
-_Static_assert(CATALOG_VERSION <= FRAME_VERSION_MIN,
-               "a leader raises the cluster version without asking the members");
+static_assert(CATALOG_STREAM_FIRST > NODE_GROUPS_MAX && CATALOG_STREAM_END <= RFL_STREAMS_MAX,
+              "databases have streams of their own");
+static_assert(CATALOG_VERSION <= FRAME_VERSION_MIN,
+              "a leader raises the cluster version without asking the members");
 
 struct open_job {
     struct job job;

@@ -27,7 +27,7 @@ enum {
     LEADERLESS_ELECTIONS = 15, /* after which a move without a leader no longer counts */
 };
 
-_Static_assert(2 * MEMBERS_CLUSTER_MAX <= LAYOUT_NODES_MAX, "a draft holds members and newcomers");
+static_assert(2 * MEMBERS_CLUSTER_MAX <= LAYOUT_NODES_MAX, "a draft holds members and newcomers");
 
 struct draft {
     struct node *node;

@@ -9,7 +9,7 @@
  */
 #include "replication/node/cluster_node_internal.h"
 
-_Static_assert(NODE_SAMPLE_BYTES == FRAME_SAMPLE_BYTES, "a greeting has one sample");
+static_assert(NODE_SAMPLE_BYTES == FRAME_SAMPLE_BYTES, "a greeting has one sample");
 
 /* Runs scrypt, whose result the host remembers. */
 struct derive_job {

@@ -37,7 +37,7 @@ static struct {
     struct latency_histogram latency;
 } registry = {.mutex = FTK_MUTEX_INIT};
 
-static _Thread_local struct activity *attached;
+static thread_local struct activity *attached;
 
 /* ---- the writer lock ---- */
 
@@ -45,7 +45,7 @@ static _Thread_local struct activity *attached;
 static bool
 lock_observe(enum writer_state state)
 {
-    static _Thread_local uint64_t since_ns;
+    static thread_local uint64_t since_ns;
 
     if (attached == NULL)
         return true;

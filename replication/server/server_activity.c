@@ -16,9 +16,9 @@ client_open(const struct session *session, struct activity_client *client)
 {
     const char *user = server__user_name(session);
 
-    _Static_assert(sizeof(client->user) > USERS_NAME_MAX, "a name fits");
-    _Static_assert(sizeof(client->database) > CATALOG_NAME_MAX, "a name fits");
-    _Static_assert(sizeof(client->address) == sizeof(session->address), "an address fits");
+    static_assert(sizeof(client->user) > USERS_NAME_MAX, "a name fits");
+    static_assert(sizeof(client->database) > CATALOG_NAME_MAX, "a name fits");
+    static_assert(sizeof(client->address) == sizeof(session->address), "an address fits");
     memcpy(client->user, user, strlen(user) + 1);
     memcpy(client->address, session->address, sizeof(client->address));
     return activity_open(client);
@@ -68,8 +68,8 @@ server__row_client(const struct session *session, struct row_client *client)
 {
     const char *user = server__user_name(session);
 
-    _Static_assert(sizeof(client->user) > USERS_NAME_MAX, "a name fits");
-    _Static_assert(sizeof(client->address) == sizeof(session->address), "an address fits");
+    static_assert(sizeof(client->user) > USERS_NAME_MAX, "a name fits");
+    static_assert(sizeof(client->address) == sizeof(session->address), "an address fits");
     memcpy(client->user, user, strlen(user) + 1);
     memcpy(client->address, session->address, sizeof(client->address));
     return client;

@@ -4,7 +4,7 @@
 
 #include "replication/server/server_internal.h"
 
-static _Thread_local const void *volatile thread_work;
+static thread_local const void *volatile thread_work;
 
 void
 server_work_set(const void *work)

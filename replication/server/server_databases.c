@@ -33,7 +33,7 @@ enum {
     RUN_BYTES_AIM = 1 << 20, /* of the batches of a run */
 };
 
-_Static_assert(BATCH_CLIENT_MAX == REQUEST_CLIENT_MAX, "KILN.ONCE checks the client's length");
+static_assert(BATCH_CLIENT_MAX == REQUEST_CLIENT_MAX, "KILN.ONCE checks the client's length");
 
 /* It lies in its call's bytes, followed by the arguments' bytes, so it is freed with the call. */
 struct hosted {

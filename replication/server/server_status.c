@@ -225,7 +225,7 @@ server__replica_state_name(enum node_replica_state state)
     static const char *const names[] = {"current",  "opening",    "space",
                                         "fetching", "leaderless", "lagging"};
 
-    _Static_assert(sizeof(names) / sizeof(*names) == NODE_REPLICA_LAGGING + 1, "one for each");
+    static_assert(sizeof(names) / sizeof(*names) == NODE_REPLICA_LAGGING + 1, "one for each");
     return names[state];
 }
 

@@ -16,7 +16,7 @@ enum { WRAPPERS = 4 };
 
 typedef int time_method(sqlite3_vfs *vfs, sqlite3_int64 *time_out);
 
-static _Thread_local struct sql_clock *entered; /* the innermost; NULL: none */
+static thread_local struct sql_clock *entered; /* the innermost; NULL: none */
 
 static pthread_mutex_t wrap_mutex = PTHREAD_MUTEX_INITIALIZER;
 static time_method *wrapped[WRAPPERS];

@@ -13,7 +13,7 @@
 
 enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
 
-static _Thread_local char open_message[SQL_MESSAGE_BYTES];
+static thread_local char open_message[SQL_MESSAGE_BYTES];
 
 kiln_status
 sql_open_fail(kiln_status status, const char *message)

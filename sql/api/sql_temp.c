@@ -18,7 +18,7 @@ struct temp_file {
     sqlite3_file base;
     kiln_temp *temp;
 };
-_Static_assert(sizeof(struct temp_file) <= SQL_ATTACHED_BYTES, "the VFS reserves this much");
+static_assert(sizeof(struct temp_file) <= SQL_ATTACHED_BYTES, "the VFS reserves this much");
 
 static sqlite3_vfs *unix_vfs, temp_vfs, encrypting_vfs;
 

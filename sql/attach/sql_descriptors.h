@@ -7,7 +7,6 @@
 #ifndef SQL_DESCRIPTORS_H
 #define SQL_DESCRIPTORS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
 

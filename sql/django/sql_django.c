@@ -191,18 +191,18 @@ reverse(sqlite3_context *context, int argc, sqlite3_value **argv)
 #define TEXT_OF(number) #number
 #define CRYPTO_LIBRARY(version) "libcrypto.so." TEXT_OF(version)
 
-static __typeof__(EVP_Q_digest) *digest_compute; /* NULL: the library is missing */
+static typeof(EVP_Q_digest) *digest_compute; /* NULL: the library is missing */
 
 /* As in ftk/openssl.c, OpenSSL must not shut down before the program's own exit handlers. */
 static void
 crypto_load(void)
 {
     void *library = sql_django_library(CRYPTO_LIBRARY(OPENSSL_SHLIB_VERSION));
-    __typeof__(OPENSSL_init_crypto) *start =
-        library != NULL ? (__typeof__(start))dlsym(library, "OPENSSL_init_crypto") : NULL;
+    typeof(OPENSSL_init_crypto) *start =
+        library != NULL ? (typeof(start))dlsym(library, "OPENSSL_init_crypto") : NULL;
 
     if (start != NULL && start(OPENSSL_INIT_NO_ATEXIT, NULL) == 1)
-        digest_compute = (__typeof__(digest_compute))dlsym(library, "EVP_Q_digest");
+        digest_compute = (typeof(digest_compute))dlsym(library, "EVP_Q_digest");
 }
 
 static void

@@ -8,8 +8,6 @@
 #ifndef SQL_DJANGO_H
 #define SQL_DJANGO_H
 
-#include <stdbool.h>
-
 #include "sql/sql_common.h"
 
 /* `sqlite` is the session's connection, or one of its shadows.  Returns false without memory. */

@@ -45,9 +45,9 @@ enum {
     X(set_match_limit)                                                                             \
     X(match)                                                                                       \
     X(get_error_message)
-#define DECLARE(name) __typeof__(pcre2_##name##_8) *name; /* NOLINT(*-macro-parentheses) */
+#define DECLARE(name) typeof(pcre2_##name##_8) *name; /* NOLINT(*-macro-parentheses) */
 #define FIND(name)                                                                                 \
-    pcre.name = (__typeof__(pcre.name))dlsym(library, "pcre2_" #name "_8");                        \
+    pcre.name = (typeof(pcre.name))dlsym(library, "pcre2_" #name "_8");                            \
     is_complete &= pcre.name != NULL;
 
 static struct {

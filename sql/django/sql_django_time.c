@@ -6,6 +6,7 @@
  * space, and a duration as microseconds.  Most of its functions take any other value for NULL.
  */
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "sql/django/sql_django.h"
@@ -479,10 +480,9 @@ sum_return(sqlite3_context *context, bool adds, sqlite3_value **operands)
         return false;
     if (right.kind != DURATION)
         sum.kind = DURATION;
-    else if (left.kind == DATE && __builtin_mul_overflow(days_of(right), DAY, &right.us))
+    else if (left.kind == DATE && ckd_mul(&right.us, days_of(right), DAY))
         return false;
-    if ((adds ? __builtin_add_overflow(left.us, right.us, &sum.us)
-              : __builtin_sub_overflow(left.us, right.us, &sum.us)) ||
+    if ((adds ? ckd_add(&sum.us, left.us, right.us) : ckd_sub(&sum.us, left.us, right.us)) ||
         (sum.kind != DURATION ? !is_in_range(sum) : sum.us < INT64_MIN + DAY))
         return false;
     moment_return(context, sum);
@@ -503,7 +503,7 @@ product_return(sqlite3_context *context, bool multiplies, sqlite3_value **operan
         if (types[i] != SQLITE_INTEGER && types[i] != SQLITE_FLOAT)
             return false;
     if (multiplies && are_integers) {
-        if (__builtin_mul_overflow(whole[0], whole[1], &product))
+        if (ckd_mul(&product, whole[0], whole[1]))
             return false;
         sqlite3_result_int64(context, product);
     } else if (multiplies) {

@@ -7,7 +7,7 @@
 /* A subquery takes several nodes, and a chain of operators has no parentheses. */
 enum { HEIGHT_MAX = 8 * SQL_NESTING_MAX };
 enum { SLAB_NODES_MIN = 16, SLAB_NODES_MAX = 1024, TEXT_BYTES_PER_NODE = 4 };
-_Static_assert(TREE_KINDS <= 64, "sql_node.kinds has a bit for each");
+static_assert(TREE_KINDS <= 64, "sql_node.kinds has a bit for each");
 
 struct sql_slab {
     struct sql_slab *previous;

@@ -7,7 +7,7 @@
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_unconverted.h"
 
-_Static_assert(SQL_CONDITIONS_MAX <= 16, "an inspection has 16 bits for the conditions");
+static_assert(SQL_CONDITIONS_MAX <= 16, "an inspection has 16 bits for the conditions");
 
 /* ---- operands that are not deterministic ----------------------------------------------------- */
 

@@ -2,6 +2,7 @@
 /* sql/read/sql_values.c -- converts types and values between kiln and SQLite. */
 #include <errno.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -171,7 +172,7 @@ far_time_parse(const char *text, size_t size, int64_t *time_out)
         return false;
     __extension__ const __int128 time =
         item.integer + (__int128)(year / 400 - 5) * SQL_CYCLE_DAYS * SQL_DAY_SECONDS * 1000000;
-    return !__builtin_add_overflow(time, 0, time_out);
+    return !ckd_add(time_out, time, 0);
 }
 
 /* A year or a month alone stands for its first day. */

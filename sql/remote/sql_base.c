@@ -127,8 +127,8 @@ sql_keys_watch(kiln_sql *sql, sql_key_chooser *choose, void *context)
 
 /* ---- random values --------------------------------------------------------------------------- */
 
-static _Thread_local sql_draw_watcher *draw_watch;
-static _Thread_local void *draw_context;
+static thread_local sql_draw_watcher *draw_watch;
+static thread_local void *draw_context;
 
 void
 sql_draws_watch(sql_draw_watcher *watch, void *context)

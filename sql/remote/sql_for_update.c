@@ -372,8 +372,8 @@ sql_for_update_id(const struct sql_for_update *plan, uint32_t table, int64_t row
 
 /* ---- lookups that find nothing ---- */
 
-static _Thread_local sql_miss_watcher *miss_watch;
-static _Thread_local void *miss_context;
+static thread_local sql_miss_watcher *miss_watch;
+static thread_local void *miss_context;
 
 void
 sql_misses_watch(sql_miss_watcher *watch, void *context)

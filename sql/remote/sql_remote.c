@@ -11,9 +11,9 @@
 
 #define KEY_CONSTRAINT "partition_key"
 
-_Static_assert((int)SQL_MATCHES_MAX >= (int)SQL_CONDITIONS_MAX &&
-                   SQL_MATCHES_MAX >= KILN_INDEX_PARTS_MAX,
-               "a filter holds the conditions of a plan, or the parts of an index");
+static_assert((int)SQL_MATCHES_MAX >= (int)SQL_CONDITIONS_MAX &&
+                  SQL_MATCHES_MAX >= KILN_INDEX_PARTS_MAX,
+              "a filter holds the conditions of a plan, or the parts of an index");
 
 void
 sql_remote_use(kiln_sql *sql, const struct sql_remote *remote)

@@ -10,6 +10,7 @@
  * at an integer overflow.  It has no effects, so the caller can then ask SQLite.
  */
 #include <math.h>
+#include <stdckdint.h>
 
 #include "sql/sql_write_internal.h"
 
@@ -163,9 +164,9 @@ numbers_combine(enum kind kind, const kiln_datum *a, const kiln_datum *b, kiln_d
         return false;
     if (result_out->type == KILN_INT) {
         int64_t *result = &result_out->integer;
-        return !(kind == ADD        ? __builtin_add_overflow(a->integer, b->integer, result)
-                 : kind == SUBTRACT ? __builtin_sub_overflow(a->integer, b->integer, result)
-                                    : __builtin_mul_overflow(a->integer, b->integer, result));
+        return !(kind == ADD        ? ckd_add(result, a->integer, b->integer)
+                 : kind == SUBTRACT ? ckd_sub(result, a->integer, b->integer)
+                                    : ckd_mul(result, a->integer, b->integer));
     }
     double left = a->type == KILN_INT ? (double)a->integer : a->real;
     double right = b->type == KILN_INT ? (double)b->integer : b->real;

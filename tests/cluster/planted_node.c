@@ -22,7 +22,7 @@
 #include "sql/sql_write_internal.h"
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-#define WRAPPED(name) extern __typeof__(name) __real_##name, __wrap_##name
+#define WRAPPED(name) extern typeof(name) __real_##name, __wrap_##name
 WRAPPED(kiln_get);
 WRAPPED(kiln_put);
 WRAPPED(kiln_sql_prepare);
@@ -30,7 +30,7 @@ WRAPPED(kiln_txn_commit);
 WRAPPED(schema_change_begin);
 WRAPPED(sql_record_build);
 
-static _Thread_local bool crashes_after_commit, stalls_in_commit;
+static thread_local bool crashes_after_commit, stalls_in_commit;
 
 static bool
 has(const void *bytes, size_t size, const char *word)

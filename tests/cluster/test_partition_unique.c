@@ -28,7 +28,7 @@ enum { RACERS = 4, PRIZES = 25, LOADED = 12000 };
         __VA_ARGS__}[below(sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *))])
 
 static kiln_client *shop;
-static _Thread_local kiln_reply *reply;
+static thread_local kiln_reply *reply;
 static struct ftk_random dice;
 
 static kiln_client *

@@ -12,7 +12,6 @@
 #ifdef __SANITIZE_THREAD__
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 /* TSan's runtime has no header for these. */
@@ -22,7 +21,7 @@ void AnnotateIgnoreWritesBegin(const char *, int); /* it ignores reads too */
 void AnnotateIgnoreWritesEnd(const char *, int);
 
 static atomic_uint unjoined; /* only relaxed accesses, which add no order that could hide a race */
-static _Thread_local bool may_skip, skips;
+static thread_local bool may_skip, skips;
 
 static void
 skip_set(bool wanted)

@@ -3,7 +3,6 @@
 #ifndef TESTS_SUPPORT_FORCED_LAYERS_H
 #define TESTS_SUPPORT_FORCED_LAYERS_H
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "engine/tree/layers/layers_testing.h"

@@ -4,8 +4,6 @@
 #ifndef TESTS_SUPPORT_REPLICA_TESTING_H
 #define TESTS_SUPPORT_REPLICA_TESTING_H
 
-#include <stdbool.h>
-
 #include "kiln.h"
 
 /* Its node has reported that every member reads the newest data format. */

@@ -6,7 +6,6 @@
 #ifndef UTILS_KILN_ADDRESS_H
 #define UTILS_KILN_ADDRESS_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define UTILS_SCHEME "kiln://"

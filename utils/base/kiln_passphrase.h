@@ -10,8 +10,6 @@
 #ifndef UTILS_KILN_PASSPHRASE_H
 #define UTILS_KILN_PASSPHRASE_H
 
-#include <stdbool.h>
-
 #include "engine/open/secret.h"
 
 /* A person is likely to be there: standard input or standard error is a terminal. */

@@ -15,7 +15,7 @@ enum { PROGRESS_RECORDS = 4096 };
 struct dump {
     /* One for each thread, since writing a row changes it; apart in the processor's cache. */
     struct {
-        _Alignas(128) struct utils_output output;
+        alignas(128) struct utils_output output;
     } of[1 + UTILS_SPAN_THREADS_MAX];
     const struct utils_call *call;
     struct utils_session session;

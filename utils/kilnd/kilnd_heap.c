@@ -17,7 +17,7 @@ enum {
 
 static sqlite3_mem_methods native;
 static atomic_int_least64_t total, accounts[ACCOUNTS];
-static _Thread_local uint64_t thread_account;
+static thread_local uint64_t thread_account;
 
 void
 kilnd_heap_charge(uint64_t user)

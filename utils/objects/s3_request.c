@@ -59,9 +59,9 @@ enum {
     F(slist_append)                                                                                \
     F(slist_free_all)                                                                              \
     F(version_info)
-#define MEMBER(name) __typeof__(curl_##name) *(name);
+#define MEMBER(name) typeof(curl_##name) *(name);
 #define FIND(name)                                                                                 \
-    lib.name = (__typeof__(lib.name))dlsym(library, "curl_" #name);                                \
+    lib.name = (typeof(lib.name))dlsym(library, "curl_" #name);                                    \
     complete &= lib.name != NULL;
 
 static struct {

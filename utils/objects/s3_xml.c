@@ -19,9 +19,9 @@ enum { PATH_BYTES_MAX = 200 };
     F(XML_SetCharacterDataHandler)                                                                 \
     F(XML_SetElementHandler)                                                                       \
     F(XML_SetUserData)
-#define MEMBER(name) __typeof__(name) *(name);
+#define MEMBER(name) typeof(name) *(name);
 #define FIND(name)                                                                                 \
-    lib.name = (__typeof__(name) *)dlsym(library, #name);                                          \
+    lib.name = (typeof(name) *)dlsym(library, #name);                                              \
     complete &= lib.name != NULL;
 
 static struct {

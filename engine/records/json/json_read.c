@@ -9,6 +9,7 @@
  * stays converted.  That happens once for each name.
  */
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "engine/records/codec/record_utf8.h"
@@ -788,8 +789,8 @@ count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
     *count_out = 0;
     for (size_t i = 0; i < scalar.size && good; i++)
         good = scalar.text[i] >= '0' && scalar.text[i] <= '9' &&
-               !__builtin_mul_overflow(*count_out, 10, count_out) &&
-               !__builtin_add_overflow(*count_out, scalar.text[i] - '0', count_out);
+               !ckd_mul(count_out, *count_out, 10) &&
+               !ckd_add(count_out, *count_out, scalar.text[i] - '0');
     if (good && *count_out != 0)
         return FTK_OK;
     return fail_at(reader, key,

@@ -8,6 +8,8 @@
  */
 #include "engine/records/store/records_state.h"
 
+#include <stdckdint.h>
+
 /* The entries after the batch is applied.  False: the batch does not fit the count before it. */
 static bool
 entries_after(const struct index_batch *batch, uint64_t *entries_out)
@@ -20,7 +22,7 @@ entries_after(const struct index_batch *batch, uint64_t *entries_out)
     }
     FTK_ASSERT(deletes + present <= batch->count);
     *entries_out = batch->entries_before + (batch->count - deletes - present);
-    return !__builtin_sub_overflow(*entries_out, deletes, entries_out);
+    return !ckd_sub(entries_out, *entries_out, deletes);
 }
 
 /* Might a record give the same key twice? */

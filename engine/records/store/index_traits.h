@@ -9,7 +9,6 @@
 #ifndef ENGINE_INDEX_TRAITS_H
 #define ENGINE_INDEX_TRAITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ftk/status.h"

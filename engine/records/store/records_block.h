@@ -13,8 +13,6 @@
 #ifndef ENGINE_RECORDS_BLOCK_H
 #define ENGINE_RECORDS_BLOCK_H
 
-#include <stdbool.h>
-
 #include "engine/records/store/records_batch.h"
 
 /* What the blocks of one file share. */

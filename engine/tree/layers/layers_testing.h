@@ -5,7 +5,6 @@
 #ifndef ENGINE_LAYERS_TESTING_H
 #define ENGINE_LAYERS_TESTING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* If this is not 0 at an open, layers start at once, fronts hold a few keys, and the policy draws

@@ -8,7 +8,6 @@
 #ifndef ENGINE_MERGE_WORDS_H
 #define ENGINE_MERGE_WORDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

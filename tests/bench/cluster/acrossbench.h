@@ -26,6 +26,6 @@ void across_commit(void *writer, enum across_row row, const uint64_t ids[2], uin
 
 void across_close(void *writer);
 
-_Noreturn void across_die(const char *why);
+[[noreturn]] void across_die(const char *why);
 
 #endif

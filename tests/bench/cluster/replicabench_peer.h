@@ -25,7 +25,7 @@ extern const struct peer_driver peer_postgres_insert, peer_postgres_copy, peer_b
  * returns when both clients are up to date. */
 void peer_bdb_start(int site, unsigned port, unsigned master_port);
 
-_Noreturn void peer_die(const char *what, const char *why);
+[[noreturn]] void peer_die(const char *what, const char *why);
 uint8_t *peer_big_endian(uint8_t *to, uint64_t number, int bytes); /* returns the end */
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef WATCHBENCH_H
 #define WATCHBENCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

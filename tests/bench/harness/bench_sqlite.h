@@ -11,7 +11,6 @@
 #ifndef SQLITE_VERSION
 #include <sqlite3.h>
 #endif
-#include <stdbool.h>
 #include <stdio.h>
 #include <unistd.h>
 

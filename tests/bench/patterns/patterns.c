@@ -220,7 +220,7 @@ table_measure(const struct settings *settings, bool unique, struct run *shared,
 
 /* ---- arguments ------------------------------------------------------------------------------- */
 
-static _Noreturn void
+[[noreturn]] static void
 refuse(const char *problem, const char *argument)
 {
     fprintf(stderr, "patterns: %s: %s\n%s", problem, argument, USAGE);

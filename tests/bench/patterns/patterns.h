@@ -9,7 +9,6 @@
 #ifndef TESTS_BENCH_PATTERNS_H
 #define TESTS_BENCH_PATTERNS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ftk/random.h"

@@ -83,7 +83,7 @@ wait_note(struct pb_set *set, uint64_t start_ns)
 static int
 records_put(struct pb_set *set, uint64_t first, uint64_t end, uint32_t per_txn)
 {
-    static _Thread_local uint8_t *bytes;
+    static thread_local uint8_t *bytes;
     struct peer_record records[PB_PER_TXN];
     int rc = PEER_OK;
 

@@ -28,8 +28,8 @@ static const struct pb_ycsb_workload workloads[] = {
 };
 
 struct client {
-    _Alignas(64) _Atomic uint64_t inserting; /* at most the number in flight, or NO_RECORD */
-    _Alignas(64) struct cell *cell;
+    alignas(64) _Atomic uint64_t inserting; /* at most the number in flight, or NO_RECORD */
+    alignas(64) struct cell *cell;
     struct pb_sized store;
     struct pb_rng rng;
     struct pb_zipf scrambled, latest;
@@ -44,9 +44,9 @@ struct cell {
     struct pb_ycsb_store *store;
     const struct pb_ycsb_workload *workload;
     unsigned threads;
-    uint64_t from_ns, until_ns;         /* the measured time */
-    _Alignas(64) _Atomic uint64_t next; /* the number of the next insert */
-    _Alignas(64) _Atomic uint64_t acknowledged;
+    uint64_t from_ns, until_ns;        /* the measured time */
+    alignas(64) _Atomic uint64_t next; /* the number of the next insert */
+    alignas(64) _Atomic uint64_t acknowledged;
     struct client clients[PB_THREADS_MAX];
 };
 

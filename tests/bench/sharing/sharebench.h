@@ -3,7 +3,6 @@
 #ifndef SHAREBENCH_H
 #define SHAREBENCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "kiln.h"

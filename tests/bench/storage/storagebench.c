@@ -517,7 +517,7 @@ set_run(const char *name)
     set_release(&set);
 }
 
-static _Noreturn void
+[[noreturn]] static void
 usage(void)
 {
     printf("usage: storagebench DIR [--rows LIST] [--sets packages,logs,orders] [--rounds N (3)]\n"

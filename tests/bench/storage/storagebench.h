@@ -3,7 +3,6 @@
 #ifndef STORAGEBENCH_H
 #define STORAGEBENCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -58,6 +57,6 @@ const char *sqlcipher_version(void);
 
 uint64_t value_hash(const void *value, size_t size);
 void *must_allocate(void *old, size_t size);
-_Noreturn void die(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[noreturn]] void die(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

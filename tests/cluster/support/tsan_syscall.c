@@ -17,7 +17,7 @@
 __attribute__((visibility("default"))) long
 syscall(long number, ...)
 {
-    static _Thread_local long (*real)(long, ...);
+    static thread_local long (*real)(long, ...);
     long words[6];
     va_list list;
 

@@ -282,14 +282,14 @@ sim_processes_release(void)
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_poll(struct pollfd *polls, nfds_t count, int wait_ms);
 void __real_ftk_clock_sleep_ns(uint64_t ns);
-__typeof__(__real_poll) __wrap_poll;
-__typeof__(__real_ftk_clock_sleep_ns) __wrap_ftk_clock_sleep_ns;
-__typeof__(net_resolve) __wrap_net_resolve;
-__typeof__(net_stream_open) __wrap_net_stream_open;
-__typeof__(net_stream_close) __wrap_net_stream_close, __wrap_net_stream_abort;
-__typeof__(net_stream_write) __wrap_net_stream_write;
-__typeof__(net_stream_read) __wrap_net_stream_read;
-__typeof__(net_stream_is_quiet) __wrap_net_stream_is_connected, __wrap_net_stream_is_quiet;
+typeof(__real_poll) __wrap_poll;
+typeof(__real_ftk_clock_sleep_ns) __wrap_ftk_clock_sleep_ns;
+typeof(net_resolve) __wrap_net_resolve;
+typeof(net_stream_open) __wrap_net_stream_open;
+typeof(net_stream_close) __wrap_net_stream_close, __wrap_net_stream_abort;
+typeof(net_stream_write) __wrap_net_stream_write;
+typeof(net_stream_read) __wrap_net_stream_read;
+typeof(net_stream_is_quiet) __wrap_net_stream_is_connected, __wrap_net_stream_is_quiet;
 
 static struct socket *
 socket_of(int fd)

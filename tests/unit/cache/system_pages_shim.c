@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <link.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>

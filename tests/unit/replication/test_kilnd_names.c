@@ -31,7 +31,7 @@ static struct {
 int
 getaddrinfo(const char *name, const char *port, const struct addrinfo *hints, struct addrinfo **out)
 {
-    __typeof__(getaddrinfo) *real = (__typeof__(getaddrinfo) *)dlsym(RTLD_NEXT, "getaddrinfo");
+    typeof(getaddrinfo) *real = (typeof(getaddrinfo) *)dlsym(RTLD_NEXT, "getaddrinfo");
     bool peer = strcmp(name, "peer") == 0;
     int error = EAI_AGAIN;
 

@@ -78,7 +78,7 @@ is_readable(int descriptor, int timeout_ms)
 /* ---- a disk that stands still for every thread but the test's ---- */
 
 static _Atomic bool disk_stands;
-static _Thread_local bool is_test_thread;
+static thread_local bool is_test_thread;
 
 static void
 disk_step(void *context, struct simdisk *disk, uint64_t step)

@@ -141,7 +141,7 @@ group_key(const struct group *group, uint32_t number, uint8_t key_out[KILN_KEY_M
 static inline kiln_status
 group_put(kiln_txn *txn, kiln_coll coll, const struct group *group)
 {
-    static _Thread_local uint8_t value[GROUP_VALUE_BYTES_MAX];
+    static thread_local uint8_t value[GROUP_VALUE_BYTES_MAX];
     uint8_t key[KILN_KEY_MAX];
     kiln_status rc = KILN_OK;
 

@@ -175,7 +175,7 @@ ring_of(kiln_db *guest)
 static inline const char *
 file_path(const char *name)
 {
-    static _Thread_local char text[1024];
+    static thread_local char text[1024];
 
     (void)snprintf(text, sizeof(text), "%.900s/%.100s", path, name);
     return text;

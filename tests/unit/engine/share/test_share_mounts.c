@@ -26,7 +26,7 @@ enum { FUSE_MAGIC = 0x65735546, IMAGE_MAGIC = 0x73717368 /* SquashFS */ };
 #define TICK_NS_REAL UINT64_C(1000000000) /* which the threads of monitors and guests rely on */
 #define TICK_NS_ENDLESS UINT64_C(3600000000000)
 
-static _Thread_local enum mount mount;
+static thread_local enum mount mount;
 static _Atomic unsigned cache_drops;
 
 /* NOLINTBEGIN(readability-inconsistent-declaration-parameter-name) */
@@ -93,9 +93,9 @@ posix_fadvise(int fd, off_t offset, off_t size, int advice)
 }
 
 /* Runs once, just before this thread writes that sector of the lease. */
-static _Thread_local void (*interference)(void);
-static _Thread_local enum lease_sector interference_sector;
-static _Thread_local unsigned challenges; /* that this thread has written */
+static thread_local void (*interference)(void);
+static thread_local enum lease_sector interference_sector;
+static thread_local unsigned challenges; /* that this thread has written */
 
 ssize_t
 pwrite(int fd, const void *bytes, size_t size, off_t at)

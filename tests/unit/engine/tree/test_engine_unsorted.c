@@ -523,7 +523,7 @@ static void
 chunks_are_sorted_as_by_comparison(void)
 {
     enum { KEYS = 3000, BYTES = KEYS * (1 + CHUNK_KEY_MAX) + CHUNK_SORT_SLACK };
-    static _Alignas(struct chunk_item) uint8_t bytes[BYTES], out[BYTES];
+    static alignas(struct chunk_item) uint8_t bytes[BYTES], out[BYTES];
     static struct chunk_item items[KEYS];
     static kiln_slice keys[KEYS];
     struct sorted_keys *sorted;
