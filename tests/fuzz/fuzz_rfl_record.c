@@ -18,7 +18,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const uint8_t identity[16] = "kiln fuzz target";
+[[gnu::nonstring]] static const uint8_t identity[16] = "kiln fuzz target";
 
 static void
 must(bool held)

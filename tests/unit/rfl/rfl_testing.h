@@ -15,7 +15,7 @@
 
 #define TESTING_UNUSED __attribute__((unused))
 
-static const uint8_t testing_identity[16] = "kiln test log 01";
+[[gnu::nonstring]] static const uint8_t testing_identity[16] = "kiln test log 01";
 
 static TESTING_UNUSED struct rfl_options
 testing_options(struct ftk_disk *disk, const char *dir)

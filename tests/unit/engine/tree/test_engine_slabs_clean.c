@@ -454,7 +454,8 @@ updates_beside(const char *idle_coll, uint32_t idle_keys, size_t key_size)
         (live_bytes(db) - live_before) * 100 / (DOCUMENTS * (key_size + DOCUMENT_BYTES));
 
     /* While its reads are in flight, the cleaning may lag by the credit of 128 pieces. */
-    CHECK_MSG(percent < 160 + 128 * 100 / DOCUMENTS, "%u %% beside %u keys", (unsigned)percent, idle_keys);
+    CHECK_MSG(percent < 160 + 128 * 100 / DOCUMENTS, "%u %% beside %u keys", (unsigned)percent,
+              idle_keys);
     engine_end(disk, db);
     return read;
 }
