@@ -91,15 +91,22 @@ cipher_find(const char *name, struct ftk_openssl_cipher *cipher)
            cipher->final != NULL && cipher->params_get != NULL;
 }
 
-/* A package has its own copy of the library: see packaging/bundle_libraries.sh.  After that comes
- * the release whose headers kiln was compiled with.  The others have the same calls. */
+/* The first of these that exists:
+ *  - the copy that the program exports, as Node does.  The dynamic linker would bind the internal
+ *    calls of any second copy to that one, and two releases do not share their structs;
+ *  - a package's own copy: see packaging/bundle_libraries.sh;
+ *  - the release whose headers kiln was compiled with;
+ *  - another release, which has the same calls. */
 static void *
 library_open(void)
 {
     static const char *const others[] = {"libcrypto.so.4", "libcrypto.so.3"};
     const int flags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE;
-    void *library = dlopen("kiln-" LIBRARY, flags);
+    void *library = dlopen(NULL, RTLD_NOW);
 
+    if (library != NULL && dlsym(library, "OSSL_PROVIDER_query_operation") != NULL)
+        return library;
+    library = dlopen("kiln-" LIBRARY, flags);
     if (library == NULL && (library = dlopen(LIBRARY, flags)) == NULL)
         (void)snprintf(failure, sizeof(failure), "%s", dlerror());
     for (size_t i = 0; library == NULL && i < sizeof(others) / sizeof(*others); i++)

@@ -61,15 +61,31 @@ struct ftk_zstd_dictionary {
     uint8_t bytes[];
 };
 
+/* Node exports a libzstd of its own, without the trainer. */
+static bool
+program_has_other_copy(void)
+{
+    static const char name[] = "ZSTD_createCCtx";
+    void *program = dlopen(NULL, RTLD_NOW);
+    void *shared = dlopen(LIBRARY, RTLD_NOW | RTLD_NOLOAD);
+    const void *exported = program != NULL ? dlsym(program, name) : NULL;
+
+    return exported != NULL && (shared == NULL || dlsym(shared, name) != exported);
+}
+
+/* RTLD_DEEPBIND keeps the library's internal calls out of the program's copy, whose structs may
+ * differ.  Sanitizers refuse that flag, so it is set only where it is needed. */
 static void
 load(void)
 {
+    const int binding = program_has_other_copy() ? RTLD_DEEPBIND : 0;
+    const int flags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE | binding;
     /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
-    void *library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+    void *library = dlopen("kiln-" LIBRARY, flags);
     bool complete = true;
 
     if (library == NULL)
-        library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+        library = dlopen(LIBRARY, flags);
     if (library == NULL) {
         (void)snprintf(failure, sizeof(failure), "%s", dlerror());
         return;

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "ftk/mem.h"
+#include "ftk/zstd_block.h"
 
 #define LIBRARY "libarchive.so.13"
 
@@ -78,10 +79,13 @@ static struct {
 static void
 library_load(void)
 {
-    /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
-    void *library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL);
+    void *library;
     bool complete = true;
 
+    /* libarchive needs libzstd, and would load it without the flags that compression needs. */
+    (void)ftk_zstd_load();
+    /* A package has its own copy under this name: see packaging/bundle_libraries.sh. */
+    library = dlopen("kiln-" LIBRARY, RTLD_NOW | RTLD_LOCAL);
     if (library == NULL && (library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL)) == NULL)
         return;
     FUNCTIONS(FIND)

@@ -193,14 +193,19 @@ reverse(sqlite3_context *context, int argc, sqlite3_value **argv)
 
 static typeof(EVP_Q_digest) *digest_compute; /* NULL: the library is missing */
 
-/* As in ftk/openssl.c, OpenSSL must not shut down before the program's own exit handlers. */
+/* As in ftk/openssl.c, a copy that the program exports comes first, and OpenSSL must not shut down
+ * before the program's own exit handlers. */
 static void
 crypto_load(void)
 {
-    void *library = sql_django_library(CRYPTO_LIBRARY(OPENSSL_SHLIB_VERSION));
-    typeof(OPENSSL_init_crypto) *start =
-        library != NULL ? (typeof(start))dlsym(library, "OPENSSL_init_crypto") : NULL;
+    void *library = dlopen(NULL, RTLD_NOW);
+    typeof(OPENSSL_init_crypto) *start;
 
+    if (library == NULL || dlsym(library, "EVP_Q_digest") == NULL)
+        library = sql_django_library(CRYPTO_LIBRARY(OPENSSL_SHLIB_VERSION));
+    if (library == NULL)
+        return;
+    start = (typeof(start))dlsym(library, "OPENSSL_init_crypto");
     if (start != NULL && start(OPENSSL_INIT_NO_ATEXIT, NULL) == 1)
         digest_compute = (typeof(digest_compute))dlsym(library, "EVP_Q_digest");
 }

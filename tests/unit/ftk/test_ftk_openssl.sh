@@ -13,10 +13,12 @@ cat >main.c <<'END'
 
 static const char *only;
 
-/* The system's library is offered under one name alone. */
+/* The system's library is offered under one name alone, or as the program's own. */
 void *__real_dlopen(const char *name, int flags);
 void *__wrap_dlopen(const char *name, int flags)
 {
+    if (name == NULL)
+        return strcmp(only, "program") == 0 ? __real_dlopen(NULL, flags) : NULL;
     return __real_dlopen(strcmp(name, only) == 0 ? "libcrypto.so" : "absent/libcrypto.so", flags);
 }
 
@@ -61,7 +63,7 @@ expect() {
     fi
 }
 
-for name in kiln-libcrypto.so.9 libcrypto.so.9 libcrypto.so.4 libcrypto.so.3; do
+for name in program kiln-libcrypto.so.9 libcrypto.so.9 libcrypto.so.4 libcrypto.so.3; do
     expect OK "$name"
 done
 expect 'UNSUPPORTED encryption needs OpenSSL' libcrypto.so.1.1
