@@ -10,17 +10,15 @@ DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-
 # The part of them that libkiln alone needs.
 DEPS_LIBRARY := gcc make binutils libc6-dev libaio-dev libxxhash-dev libutf8proc-dev zlib1g-dev \
               libjansson-dev libzstd-dev libssl-dev
-# Debian packages npm separately.  Other builds of nodejs include it, and conflict with that package.
-DEPS_NODE  := nodejs $(if $(wildcard $(addsuffix /npm,$(subst :, ,$(PATH)))),,npm)
 # Debian 12 also has a later Rust, whose packages conflict with these.
 DEPS_RUST  := librust-tokio-dev $(if $(wildcard /var/lib/dpkg/info/rustc-web.list), \
               cargo-web rust-web-clippy rustfmt-web,rustc cargo rust-clippy rustfmt)
 # The Go module has no dependency.  Its example needs Raft, and its benchmark bbolt.
 DEPS_GO    := golang-go git golang-github-hashicorp-raft-dev golang-github-hashicorp-go-msgpack-dev \
               golang-github-coreos-bbolt-dev
-DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc $(DEPS_NODE)
+DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
-DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 $(DEPS_NODE) iproute2 redis-tools python3-redis \
+DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 iproute2 redis-tools python3-redis \
               zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
               zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \

@@ -44,23 +44,22 @@ in_parallel() {
 npm_tool() {
     local stamp=$build/lint/npm-${1%@*}
     [ "$(cat "$stamp" 2>/dev/null)" = "$*" ] && return
-    command -v npm >/dev/null || sh mk/deps.sh nodejs npm || return
     npm install --prefix "$build/lint" --no-audit --no-fund --ignore-scripts --loglevel=error "$@" \
         >/dev/null && echo "$*" >"$stamp"
 }
 
 # shellcheck disable=SC2317 # called through check
 eslint() {
-    npm_tool eslint@9.17.0 @eslint/js@9.17.0 globals@15.14.0 &&
+    npm_tool eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0 &&
         NODE_PATH=$(realpath "$build/lint/node_modules") \
             "$build/lint/node_modules/.bin/eslint" --config mk/eslint.config.js --max-warnings 0 "$@"
 }
 
 # shellcheck disable=SC2317 # called through check
 tsc() {
-    npm_tool typescript@5.7.2 @types/node@20.17.10 &&
-        "$build/lint/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
-            --typeRoots "$build/lint/node_modules/@types" "$@"
+    npm_tool typescript@7.1.2 @types/node@26.6.13 &&
+        "$build/lint/node_modules/.bin/tsc" --strict --noEmit --target esnext --module nodenext \
+            --typeRoots "$build/lint/node_modules/@types" --types node "$@"
 }
 
 # JavaScript has its types in JSDoc.  A file with the comment @ts-check is checked, and what it imports is not.

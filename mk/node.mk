@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/node.mk -- the Node binding's addon and its benchmark.  Without Node-API's headers the addon is left out.
 
-# The folder of node_api.h: of the Node in PATH, of Debian's libnode-dev, or of npm's node-api-headers.
+# The folder of node_api.h: of the Node in PATH, or of npm's node-api-headers.
 ifeq ($(origin NODE_INCLUDE),undefined)
 NODE_PREFIX  := $(dir $(realpath $(shell command -v node)))..
 NODE_INCLUDE := $(abspath $(dir $(firstword $(wildcard $(addsuffix /node_api.h, \
-                $(NODE_PREFIX)/include/node /usr/include/node node_modules/node-api-headers/include)))))
+                $(NODE_PREFIX)/include/node node_modules/node-api-headers/include)))))
 endif
 NODE_ADDON     := $(BUILD)/lib/kiln.node
 NODE_ADDON_OBJ := $(call obj,$(wildcard bindings/node/addon/*.c))
-NODE_MISSING   := it needs node_api.h, from libnode-dev, the npm package node-api-headers, or NODE_INCLUDE=DIR
+NODE_MISSING   := it needs node_api.h, from Node 26, the npm package node-api-headers, or NODE_INCLUDE=DIR
 
 .PHONY: node
 LIBRARIES += node
@@ -41,13 +41,6 @@ install-node: all
 uninstall: uninstall-node
 uninstall-node:
 	rm -f '$(DESTDIR)$(LIBDIR)/$(notdir $(NODE_ADDON))'
-
-# better-sqlite3 is compiled together with the tests.  After a failure, its test tries again and reports it.
-.PHONY: node-peers
-node-peers:
-	@mkdir -p '$(BUILD)'
-	-$(Q)KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash -c '. tests/support/node_tools.sh; \
-	    ! node_runs_peers || { node_tools_install && node_peers_install node-peers -O0; }'
 
 .PHONY: bench-node
 bench-node: $(NODE_ADDON) $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client)

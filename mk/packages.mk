@@ -42,6 +42,5 @@ deb: deps
 # WAYS: some of pip, pyinstaller, minimal, npm, cargo, cmake, prefix and deb; all by default.
 test-packages.here: deps
 	@sh mk/deps.sh $(DEPS_PACKAGE_TESTS) $(DEPS_RUST)
-	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm
 	@$(MAKE) --no-print-directory -s '$(RAFT)'
 	@RAFT_DIR='$(abspath $(RAFT_DIR))' JOBS='$(JOBS)' bash tests/packages/run_packages.sh $(WAYS)

@@ -111,8 +111,7 @@ test:
 
 # A part that does not build fails the run, and the rest is tested all the same.
 build-and-run-tests:
-	@rc=0; bash mk/timed.sh build $(MAKE) --no-print-directory -k $(PAR) \
-	    $(if $(findstring thread,$(SANITIZE)),,node-peers) build-tests || rc=$$?; \
+	@rc=0; bash mk/timed.sh build $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
 	KILN_TEST_SIZES=$(if $(KILN_TEST_LONG),,mk/test_sizes.txt) \
 	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$(TESTS_AT_ONCE) mk/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)
@@ -129,6 +128,5 @@ test-long.here:
 .PHONY: test-node
 test-node:
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh $(DEPS_NODE)
 	@$(MAKE) --no-print-directory $(PAR) sql $(BUILD)/bin/kiln kilnd client node
 	@$(RUN_ENV) mk/run_tests.sh $(wildcard tests/bindings/test_node_*.sh)

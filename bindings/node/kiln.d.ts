@@ -156,7 +156,7 @@ export interface Statement<R = SqlRow> {
     iterate(...parameters: StatementArguments): IterableIterator<R>;
 }
 
-export interface Database {
+export interface Database extends Disposable {
     /** Transaction.sql inside `read`, or inside `write` if the text writes. */
     sql<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions): SqlResult<R>;
     /**
@@ -249,7 +249,7 @@ export interface Shape {
 }
 
 /** What comes from a transaction (collections, loops ...) is KILN_STATE once that has ended. */
-export interface Transaction {
+export interface Transaction extends Disposable {
     readonly isOpen: boolean;
     readonly id: Integer;
     /** Identifies the commit of a replicated database, once that has ended. */
@@ -370,7 +370,7 @@ export interface WatchOptions {
  * A wait has a thread of its own, and keeps the process alive.  Leaving a `for await` loop early closes
  * the watcher.  Once its client or database is closed, it throws KILN_STATE.
  */
-export interface Watcher extends AsyncIterableIterator<Change> {
+export interface Watcher extends AsyncIterableIterator<Change>, AsyncDisposable {
     /** After the last commit that was returned completely.  The end of `waitMs` also moves it past other sources. */
     readonly position: string;
     /** Ends the iteration, also one that is waiting. */
@@ -583,7 +583,7 @@ export interface GroupInfo {
 }
 
 /** A member of a cluster.  It keeps the process alive until it is closed. */
-export interface ClusterNode extends EventEmitter {
+export interface ClusterNode extends EventEmitter, AsyncDisposable {
     /** This node's replica.  Without `shared`, a writer on a follower is KILN_NOT_LEADER. */
     database(name: string, options?: IntegerOptions & {create?: boolean; exclusive?: boolean}):
         Promise<Database>;

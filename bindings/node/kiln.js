@@ -590,7 +590,6 @@ class Database {
 
     prepare(text, options = {}) {
         const connection = this.#connection, writer = sqlWriterOf(options);
-        connection.hasStatements = true;
         return new Statement({
             current: () => accessOf(enclosingTransaction(connection)),
             transact: (writes, work) => {
@@ -708,10 +707,8 @@ class Database {
     }
 }
 
-if (Symbol.dispose) {
-    Transaction.prototype[Symbol.dispose] = Transaction.prototype.abort;
-    Database.prototype[Symbol.dispose] = Database.prototype.close;
-}
+Transaction.prototype[Symbol.dispose] = Transaction.prototype.abort;
+Database.prototype[Symbol.dispose] = Database.prototype.close;
 
 function open(path, options = {}) {
     const address = scope((memory) => openNative(memory, path, options));

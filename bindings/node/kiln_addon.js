@@ -64,7 +64,7 @@ function load() {
     const file = nativeFolders().map((folder) => join(folder, FILE)).find(existsSync);
     if (file === undefined) {
         throw new Error(`cannot find ${FILE} in ${nativeFolders().join(' or ')}. ` +
-            'kiln builds it if Node\'s headers are installed (libnode-dev on Debian)');
+            'kiln builds it if Node\'s headers are installed (node_api.h)');
     }
     const loaded = {exports: /** @type {Addon} */ ({})};
     process.dlopen(loaded, file);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The interface of better-sqlite3 12 on a kiln database.  README.md lists the differences.
+// The interface of better-sqlite3 13 on a kiln database.  README.md lists the differences.
 /// <reference types="node" />
 import type {open} from './kiln.js';
 
@@ -47,6 +47,8 @@ declare namespace Database {
         safeIntegers(enabled?: boolean): this;
         bind(...parameters: Bound): Statement<[], Row>;
         columns(): ColumnDefinition[];
+        /** The source, with the values of `bind` in place of its parameters. */
+        toString(): string;
     }
 
     type Transaction<Work extends (...parameters: never[]) => unknown> =
@@ -79,6 +81,8 @@ declare namespace Database {
         /** Inside another transaction, the function runs in a savepoint. */
         transaction<Work extends (...parameters: never[]) => unknown>(work: Work): Transaction<Work>;
         pragma(source: string, options?: {simple?: boolean}): unknown;
+        /** The rows of `EXPLAIN source`.  The source may begin with QUERY PLAN, and its parameters need no values. */
+        explain(source: string): unknown[];
         function(name: string, callback: (...values: any[]) => unknown): this;
         function(name: string, options: FunctionOptions, callback: (...values: any[]) => unknown): this;
         aggregate<Total>(name: string, options: AggregateOptions<Total>): this;

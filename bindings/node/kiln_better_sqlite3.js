@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The interface of better-sqlite3 12 on a kiln database.  README.md lists the differences.
+// The interface of better-sqlite3 13 on a kiln database.  README.md lists the differences.
 //
 // Programs match on better-sqlite3's errors, so the classes and messages of the errors are the same.
 // @ts-check
@@ -69,6 +69,8 @@ function Database(filename, options) {
     const name = filename ?? '';
     if (Buffer.isBuffer(name))
         throw unsupported('a serialized database', 'pass the path of a directory');
+    if (typeof name === 'number')
+        throw unsupported('a file descriptor as the filename', 'pass the path of a directory');
     if (typeof name !== 'string')
         throw new TypeError('Expected first argument to be a string');
     const checked = checkedOptions(options ?? {}), path = name.trim(), memory = path === '' || path === ':memory:';
@@ -124,7 +126,7 @@ const methods = {
     /** @param {unknown} source */
     prepare(source) {
         requireSource(source);
-        return prepare(this, this[ENGINE], source, false);
+        return prepare(this, this[ENGINE], source, 'prepare');
     },
 
     /** @param {unknown} source */
@@ -153,8 +155,14 @@ const methods = {
         if (typeof (options ?? {}) !== 'object')
             throw new TypeError('Expected second argument to be an options object');
         const simple = booleanOption(options ?? {}, 'simple');
-        const statement = prepare(this, this[ENGINE], `PRAGMA ${source}`, true);
+        const statement = prepare(this, this[ENGINE], `PRAGMA ${source}`, 'pragma');
         return simple ? statement.pluck().get() : statement.all();
+    },
+
+    /** @param {unknown} source */
+    explain(source) {
+        requireSource(source);
+        return prepare(this, this[ENGINE], `EXPLAIN ${source}`, 'explain').all();
     },
 
     /** @param {unknown} name  @param {any} options  @param {unknown} [callback] */
@@ -212,5 +220,7 @@ const methods = {
 
 Object.assign(Database.prototype, methods);
 
+// @ts-expect-error TypeScript refuses a module that exports both a function and names.
 module.exports = Database;
+// @ts-expect-error Node finds the names for `import` only in this form.
 module.exports.SqliteError = SqliteError;

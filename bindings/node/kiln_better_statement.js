@@ -18,6 +18,7 @@ const {Binder, expanded} = require('./kiln_better_values.js');
 /** @typedef {import('./kiln_better_values.js').Bindable} Bindable */
 /** @typedef {import('./kiln_rows.js').RowOf} RowOf */
 /** @typedef {'flat' | 'pluck' | 'raw' | 'expand'} Mode */
+/** @typedef {'prepare' | 'pragma' | 'explain'} Caller  the method of the database that creates a statement */
 
 const PERMISSION = Symbol('prepare');
 
@@ -72,13 +73,13 @@ class Statement {
 
     /**
      * @param {symbol} permission  @param {object} database  @param {State} engine
-     * @param {string} source  @param {boolean} isPragma  it comes from `pragma`
+     * @param {string} source  @param {Caller} caller
      */
-    constructor(permission, database, engine, source, isPragma) {
+    constructor(permission, database, engine, source, caller) {
         if (permission !== PERMISSION)
             throw new TypeError('Statements can only be constructed by the db.prepare() method');
         engine.requireFree();
-        if (isPragma)
+        if (caller === 'pragma')
             engine.requireNoIterator();
         const text = this.#text = engine.textOf(source), compiled = engine.compile(text);
         engine.session.give(compiled);
@@ -86,8 +87,10 @@ class Statement {
         this.#keeps = Engine.keeps(text);
         this.#compiled = compiled;
         this.#binder = new Binder(compiled.parameters);
+        if (caller === 'explain')
+            this.#bound = compiled.parameters.map(() => null);
         this.#flags = BIND_DOUBLES | (engine.safeIntegers ? 0 : ALL_NUMBERS);
-        this.reader = this.#isReader = compiled.returnsRows || isPragma;
+        this.reader = this.#isReader = compiled.returnsRows || caller === 'pragma';
         this.readonly = !compiled.writes;
         this.source = source;
         this.database = database;
@@ -286,6 +289,10 @@ class Statement {
         return this;
     }
 
+    toString() {
+        return this.#bound !== undefined && this.#engine.isOpen ? expanded(this.#text, this.#bound) : this.source;
+    }
+
     columns() {
         this.#requireReader('columns');
         const engine = this.#engine;
@@ -301,7 +308,7 @@ class Statement {
     }
 }
 
-/** @param {object} database  @param {State} engine  @param {string} source  @param {boolean} isPragma */
-const prepare = (database, engine, source, isPragma) => new Statement(PERMISSION, database, engine, source, isPragma);
+/** @param {object} database  @param {State} engine  @param {string} source  @param {Caller} caller */
+const prepare = (database, engine, source, caller) => new Statement(PERMISSION, database, engine, source, caller);
 
 module.exports = {prepare, booleanArgument};

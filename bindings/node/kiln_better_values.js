@@ -131,7 +131,7 @@ function literal(value) {
 }
 
 /**
- * The text with its values, for the option `verbose`.
+ * The text with its values, for the option `verbose` and a statement's `toString`.
  * @param {InstanceType<typeof import('./kiln_sql_text.js').SqlText>} text
  * @param {Bindable[]} values
  */

@@ -390,7 +390,6 @@ function memberAt(address) {
     };
 }
 
-if (Symbol.asyncDispose)
-    ClusterNode.prototype[Symbol.asyncDispose] = ClusterNode.prototype.close;
+ClusterNode.prototype[Symbol.asyncDispose] = ClusterNode.prototype.close;
 
 module.exports = {ClusterNode};

@@ -68,7 +68,6 @@ class Connection {
     commitWatches = new Map(); // kiln_commit_wait.js
     /** @type {(() => void) | undefined} */
     finishWriter; // set while sqlAsync writes (rule 6)
-    hasStatements = false; // the program has called `prepare`
 
     // `int` converts the BigInt of a stored integer for the program.
     constructor(address, int) {

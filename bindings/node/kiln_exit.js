@@ -39,8 +39,9 @@ function bindThread() {
         const out = memory.word();
         check(c.thread_bind(out.address));
         const fd = out.read('i32');
-        if (isMainThread || !cancelAtCleanup(fd))
+        if (isMainThread)
             return {fd};
+        cancelAtCleanup(fd);
         return {fd, socket: new Socket({fd}).on('readable', readReplies).unref()};
     });
 }

@@ -94,12 +94,12 @@ function copyOf(address, size) {
 // Where the addon may be: in the package, or with the library.  Dl_info begins with the file's name.
 function nativeFolders() {
     const info = Buffer.alloc(32);
-    library.func('dladdr', 'int', ['void *', 'void *'])(library.symbol('kiln_version', 'void *'), info);
+    library.func('dladdr', 'int', ['void *', 'void *'])(library.symbol('kiln_version'), info);
     const loaded = dirname(textAt(Number(info.readBigUInt64LE())));
     return [...new Set([...packaged, folder || loaded, loaded])];
 }
 
-const addressOfFunction = (name) => koffi.address(library.symbol(name, 'void *'));
+const addressOfFunction = (name) => library.symbol(name);
 const textAt = (address) => copyOf(address, strlen(address)).toString();
 
 // ---- values of the program ---------------------------------------------------------------------
@@ -118,7 +118,7 @@ function integer(value, what, signed = false) {
 
 // In UTF-8 half of a surrogate pair would silently become another character.
 function wellFormed(text) {
-    if (text.isWellFormed ? !text.isWellFormed() : /\p{Surrogate}/u.test(text))
+    if (!text.isWellFormed())
         throw new TypeError('cannot store a string that contains an unpaired surrogate');
     return text;
 }
@@ -363,28 +363,23 @@ const found = (status) => unless(K.NOTFOUND, status);
 // Hands a call to a thread of the pool, and gives a promise of its status; or nothing, while koffi
 // has as many under way as it has room for.
 function handOver(call, parameters) {
-    let settle;
-    const status = new Promise((resolve, reject) => {
-        settle = (error, result) => error ? reject(error) : resolve(result);
-    });
+    const {promise, resolve, reject} = Promise.withResolvers();
     try {
-        call.async(...parameters, settle);
+        call.async(...parameters, (error, status) => error ? reject(error) : resolve(status));
     } catch (error) {
         if (/Too many asynchronous calls/.test(error.message))
             return undefined;
         throw error;
     }
-    return status;
+    return promise;
 }
 
 // Has Node call kiln_thread_cancel before it frees the Buffers of this thread.  `key` makes the
-// hook unique.  False if this version of koffi does not expose the environment.
+// hook unique.
 function cancelAtCleanup(key) {
-    if (!koffi.node?.env)
-        return false;
     const addHook = koffi.load(null)
         .func('napi_add_env_cleanup_hook', 'int', ['void *', 'void *', 'uintptr_t']);
-    return addHook(koffi.node.env, library.symbol('kiln_thread_cancel', 'void *'), key) === 0;
+    addHook(koffi.node.env, library.symbol('kiln_thread_cancel'), key);
 }
 
 module.exports = {

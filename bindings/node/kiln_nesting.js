@@ -8,18 +8,16 @@
 'use strict';
 
 const {AsyncLocalStorage} = require('node:async_hooks');
-const {isAsyncFunction, isGeneratorFunction} = require('node:util').types;
+const {isGeneratorFunction} = require('node:util').types;
 const {K, KilnError} = require('./kiln_native.js');
 
 const DEADLOCK_MS = 2000;
-// The storage slows all promises of the process, so it is on only while async callbacks run.
 const storage = new AsyncLocalStorage();
-let storageUsers = 0;
 let calling; // the scopes of a callback that is on the stack, and does not use the storage
 
 // A scope is {connection, txn, queued}.  `queued`: it is a writeAsync.
 const NONE = [];
-const enclosing = () => calling ?? (storageUsers === 0 ? NONE : storage.getStore() ?? NONE);
+const enclosing = () => calling ?? storage.getStore() ?? NONE;
 const nested = (scope) => [...enclosing().filter((outer) => outer.txn.isOpen), scope];
 
 function enclosingTransaction(connection) {
@@ -48,17 +46,7 @@ const runScope = (scope, work) => callWith(nested(scope), work, scope.txn);
 
 // Runs the callback of readAsync or writeAsync.  A plain function may return a promise whose
 // continuations run prepared statements.
-async function runAsyncScope(scope, work) {
-    if (!isAsyncFunction(work) && !scope.connection.hasStatements)
-        return runScope(scope, work);
-    storageUsers++;
-    try {
-        return await storage.run(nested(scope), callWith, undefined, work, scope.txn);
-    } finally {
-        if (--storageUsers === 0)
-            storage.disable();
-    }
-}
+const runAsyncScope = async (scope, work) => storage.run(nested(scope), callWith, undefined, work, scope.txn);
 
 // start(verify) begins a writeAsync, and calls verify() once it has the writer lock.
 function guardNesting(connection, start) {

@@ -44,6 +44,7 @@ class Watcher {
 
     get position() { return this.#position; }
     [Symbol.asyncIterator]() { return this; }
+    [Symbol.asyncDispose]() { return this.close(); }
 
     // The next entry of the page.  One without a change says that the wait has timed out.
     /** @returns {IteratorResult<Change, undefined>} */
@@ -106,9 +107,6 @@ class Watcher {
         });
     }
 }
-
-if (Symbol.asyncDispose)
-    Object.assign(Watcher.prototype, {[Symbol.asyncDispose]: Watcher.prototype.close});
 
 /** @param {unknown} text  @param {string} what */
 function checkedText(text, what) {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // node_reference.js DIR -- print the reference for Node, from the declarations in DIR, as Markdown.
 'use strict';
-const fs = require('node:fs');
 const path = require('node:path');
-const ts = require('typescript');
+const ts = require('typescript/ast');
+const {API} = require('typescript/sync');
 
 const MODULES = {'kiln-db': 'kiln.d.ts', 'kiln-db/better-sqlite3': 'kiln_better_sqlite3.d.ts'};
 
@@ -53,7 +53,7 @@ function byName(nodes) {
  */
 function hasMethods(node) {
     return ts.isClassDeclaration(node) ||
-        (ts.isInterfaceDeclaration(node) && node.members.some(ts.isMethodSignature));
+        (ts.isInterfaceDeclaration(node) && node.members.some(ts.isMethodSignatureDeclaration));
 }
 
 /** @param {readonly ts.Node[]} statements */
@@ -77,8 +77,9 @@ function declarations(statements) {
 
 print('# Node reference');
 print("This page is generated from the package's type declarations.");
+using compiler = new API();
 for (const [title, file] of Object.entries(MODULES)) {
-    const text = fs.readFileSync(path.join(process.argv[2], file), 'utf8');
+    using parsed = compiler.createSourceFileFromFile(path.resolve(process.argv[2], file));
     print(`## ${title}`);
-    declarations(ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements);
+    declarations(parsed.sourceFile.statements);
 }

@@ -51,7 +51,7 @@ const names = (db) => db.prepare('SELECT name FROM users ORDER BY id').pluck().a
 same('opening and closing', (db, see, Database) => {
     const state = ({open, inTransaction, readonly, memory}) => ({open, inTransaction, readonly, memory});
     see(() => state(db), () => Object.keys(db), () => state(Database().close()), () => new Database(':memory:').close().name,
-        () => new Database(1), () => new Database('', 1), () => new Database('', {readonly: true}),
+        () => new Database(true), () => new Database('', 1), () => new Database('', {readonly: true}),
         () => new Database('', {readOnly: true}), () => new Database('', {timeout: -1}),
         () => new Database('', {timeout: 2 ** 31}), () => new Database('', {verbose: 1}),
         () => new Database(`${db.name}.absent/a`), () => new Database(`${db.name}.absent`, {fileMustExist: true}),
@@ -106,6 +106,15 @@ same('parameters', (db, see) => {
     const bytes = Buffer.from('a'), bound = db.prepare('SELECT ? a').bind(bytes);
     bytes.fill('b');
     see(() => bound.get(), () => bound.all(), () => bound.get(1), () => bound.bind(1), () => two.bind(1), () => two.get(1, 2));
+});
+
+same('explain and toString', (db, see) => {
+    const columnsOf = (source) => Object.keys(db.explain(source)[0]); // the plans differ
+    see(() => columnsOf('SELECT * FROM users WHERE id = ?'), () => columnsOf('QUERY PLAN SELECT * FROM users WHERE name = :name'),
+        () => columnsOf('DELETE FROM users WHERE id > ?'), () => names(db), () => db.explain(1), () => db.explain('SELEC'),
+        () => db.explain('SELECT 1; SELECT 2'));
+    const select = db.prepare("SELECT ?, :a, '?', ?, ?");
+    see(() => String(select), () => String(select.bind(1, 'it\'s', Buffer.from([1]), {a: null})), () => db.close() && String(select));
 });
 
 same('forms of rows', (db, see) => {
@@ -231,11 +240,17 @@ test('what kiln lacks is refused by name', async () => {
         assert.throws(() => db[name]('a'), new RegExp(`does not support ${name}`));
     await assert.rejects(db.backup('a'), /does not support backup/);
     assert.throws(() => new Kiln(Buffer.alloc(0)), /serialized/);
+    assert.throws(() => new Kiln(3, {journalFd: 4}), /file descriptor/);
     assert.throws(() => new Kiln('file:a?mode=ro'), /URI/);
     assert.throws(() => new Kiln('', {nativeBinding: 'a'}), /nativeBinding/);
     writeFileSync(pathOf('file'), '');
     assert.throws(() => new Kiln(pathOf('file')), {code: 'SQLITE_NOTADB', message: /directory/});
     db.close();
+});
+
+test('an ES module imports SqliteError by name', async () => {
+    const {default: Database, SqliteError} = await import(require.resolve('kiln/better-sqlite3'));
+    assert.deepEqual([Database, SqliteError], [Kiln, Kiln.SqliteError]);
 });
 
 test('an ATTACH sees the locks of the real better-sqlite3, and keeps them', () => {

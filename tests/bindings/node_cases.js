@@ -42,6 +42,21 @@ test('a loop goes on behind the rollback of a savepoint', scratch((txn) => {
     }
 }));
 
+test('using aborts a transaction, and closes a database', () => {
+    {
+        using db = fresh('using');
+        {
+            using txn = db.beginWrite();
+            things(txn).put('a', 'aborted');
+        }
+        using txn = db.beginWrite();
+        things(txn).put('b', 'committed');
+        txn.commit();
+    }
+    using db = fresh('using');
+    assert.equal(db.read((txn) => texts(txn.collection('things').keys())), 'b');
+});
+
 test('indexes fold texts, and search words', scratch((txn) => {
     const container = people(txn);
     for (let i = 0; i < 600; i++)

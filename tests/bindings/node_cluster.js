@@ -208,8 +208,7 @@ test('the exit closes a node', async (context) => {
         db.beginWrite();
         process.exit();
     })()`, join(folder, 'node')], {timeout: timeoutMs});
-    const node = kiln.openNode(join(folder, 'node'), {listen});
+    await using node = kiln.openNode(join(folder, 'node'), {listen});
     await node.lead('shop', {timeoutMs});
     assert.deepEqual((await node.database('shop')).read(names), ['Ada']);
-    await node.close();
 });

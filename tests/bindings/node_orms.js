@@ -62,59 +62,59 @@ test('TypeORM', async () => {
     assert.ok(isKiln(path));
 });
 
-function mikroOpen(path, isSecond) {
-    const {EntitySchema, MikroORM} = require('@mikro-orm/better-sqlite');
+async function mikroOpen(path, isSecond) {
+    const {EntitySchema, MikroORM} = require('@mikro-orm/sqlite');
     const id = {type: 'number', primary: true};
-    const entities = [
+    const [Person, Pet, Toy] = [
         {name: 'Person', properties: {
             id, name: {type: 'string', unique: true}, active: {type: 'boolean', default: isSecond},
             born: {type: 'Date', nullable: true}, details: {type: 'json', nullable: true},
             role: {enum: true, items: ['user', 'admin'], default: 'user'},
             version: {type: 'number', version: true},
-            pets: {kind: '1:m', entity: 'Pet', mappedBy: 'owner'},
+            pets: {kind: '1:m', entity: () => Pet, mappedBy: 'owner'},
             ...(isSecond && {fee: {type: 'double', default: 1.5}}),
         }},
         {name: 'Pet', properties: {
             id, name: {type: 'string', index: true},
-            owner: {kind: 'm:1', entity: 'Person', deleteRule: 'cascade'}, toys: {kind: 'm:n', entity: 'Toy'},
+            owner: {kind: 'm:1', entity: () => Person, deleteRule: 'cascade'}, toys: {kind: 'm:n', entity: () => Toy},
         }},
         {name: 'Toy', properties: {id, kind: {type: 'text'}}},
     ].map((entity) => new EntitySchema(entity));
-    return MikroORM.init({dbName: path, entities});
+    return {orm: await MikroORM.init({dbName: path, entities: [Person, Pet, Toy]}), Person, Pet};
 }
 
 test('MikroORM', async (context) => {
-    const {UniqueConstraintViolationException} = require('@mikro-orm/better-sqlite');
+    const {UniqueConstraintViolationException} = require('@mikro-orm/sqlite');
     const path = pathOf('mikro');
-    let orm = await mikroOpen(path, false), em = orm.em.fork();
+    let {orm, Person} = await mikroOpen(path, false), Pet, em = orm.em.fork();
     context.after(() => orm.close());
-    await orm.schema.updateSchema();
-    em.create('Person', {name: 'Ada', born: BORN, details: {a: 1}, pets: [{name: 'Rex', toys: [{kind: 'ball'}]}, {name: 'Tom'}]});
+    await orm.schema.update();
+    em.create(Person, {name: 'Ada', born: BORN, details: {a: 1}, pets: [{name: 'Rex', toys: [{kind: 'ball'}]}, {name: 'Tom'}]});
     await em.flush();
-    await assert.rejects(em.insert('Person', {name: 'Ada'}), UniqueConstraintViolationException);
+    await assert.rejects(em.insert(Person, {name: 'Ada'}), UniqueConstraintViolationException);
     await em.transactional(async (outer) => {
-        await outer.insert('Person', {name: 'Alan'});
+        await outer.insert(Person, {name: 'Alan'});
         await assert.rejects(outer.transactional(async (inner) => {
-            await inner.insert('Person', {name: 'Grace'});
+            await inner.insert(Person, {name: 'Grace'});
             throw UNDO;
         }), UNDO);
     });
-    await em.upsert('Person', {name: 'Alan', role: 'admin'});
+    await em.upsert(Person, {name: 'Alan', role: 'admin'});
     await orm.close();
 
-    orm = await mikroOpen(path, true);
+    ({orm, Person, Pet} = await mikroOpen(path, true));
     em = orm.em.fork();
-    await orm.schema.updateSchema();
-    const [[ada], count] = await em.findAndCount('Person', {}, {populate: ['pets.toys'], orderBy: {name: 'asc'}, limit: 1});
+    await orm.schema.update();
+    const [[ada], count] = await em.findAndCount(Person, {}, {populate: ['pets.toys'], orderBy: {name: 'asc'}, limit: 1});
     assert.deepEqual([count, ada.born, ada.details, ada.active, ada.fee], [2, BORN, {a: 1}, false, 1.5]);
     assert.deepEqual(ada.pets.map(({name, toys}) => [name, toys.length]).sort(), [['Rex', 1], ['Tom', 0]]);
-    assert.deepEqual([await em.count('Person', {role: 'admin'}), await em.count('Person', {details: {a: 1}})], [1, 1]);
+    assert.deepEqual([await em.count(Person, {role: 'admin'}), await em.count(Person, {details: {a: 1}})], [1, 1]);
     ada.active = true;
     await em.flush();
     assert.equal(ada.version, 2);
-    await em.nativeDelete('Person', ada.id);
-    assert.equal(await em.count('Pet'), 0);
-    await orm.schema.refreshDatabase();
-    assert.equal(await em.count('Person'), 0);
+    await em.nativeDelete(Person, ada.id);
+    assert.equal(await em.count(Pet), 0);
+    await orm.schema.refresh();
+    assert.equal(await em.count(Person), 0);
     assert.ok(isKiln(path));
 });

@@ -13,7 +13,7 @@ const PETS = [{name: 'Ada', pets: 2}, {name: 'Alan', pets: 0}];
 const isKiln = (path) => statSync(`${path}/data.kdb`).isFile();
 
 test('Kysely', async () => {
-    const {Kysely, Migrator, SqliteDialect} = require('kysely');
+    const {Kysely, SqliteDialect} = require('kysely'), {Migrator} = require('kysely/migration');
     const path = pathOf('kysely'), db = new Kysely({dialect: new SqliteDialect({database: new Database(path)})});
     const migrator = new Migrator({db, provider: {getMigrations: async () => ({
         1: {up: async ({schema}) => {

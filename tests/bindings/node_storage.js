@@ -3,17 +3,21 @@
 'use strict';
 
 const assert = require('node:assert/strict');
+const {execFileSync} = require('node:child_process');
 const {once} = require('node:events');
 const {readFileSync, writeFileSync} = require('node:fs');
+const {dirname, join} = require('node:path');
 const {test} = require('node:test');
 const {setTimeout: pause} = require('node:timers/promises');
 const {inspect} = require('node:util');
 const {Worker} = require('node:worker_threads');
+const {zstdCompressSync} = require('node:zlib');
 const kiln = require('kiln');
 const {pathOf, freeAddress, all} = require('./node_support.js');
 
 const KEY = Buffer.alloc(32, 200), RIGHT = {key: KEY}, WRONG = {key: Buffer.alloc(32, 201)};
 const BAD = {code: 'KILN_BAD_SECRET'};
+const NEEDS_ZSTD = {skip: Boolean(process.env.KILN_SANITIZE) && 'libzstd needs RTLD_DEEPBIND in Node, which sanitizers refuse'};
 
 function create(name) {
     const db = kiln.open(pathOf(name), {create: true, shared: true, secret: RIGHT});
@@ -107,7 +111,29 @@ test('an encrypted node restores an encrypted backup', async () => {
     assert.throws(() => kiln.openNode(pathOf('node'), {listen}), BAD);
 });
 
-test('collections and containers are compressed, and report their ratio', async () => {
+// The other cases begin with libkiln-cluster, which brings libcrypto.  Here each library is loaded on demand.
+for (const LD_PRELOAD of ['', 'libjemalloc.so.2']) {
+    test(`Node's own OpenSSL and zstd do no harm, with LD_PRELOAD=${LD_PRELOAD}`, NEEDS_ZSTD, () => {
+        const rows = Array.from({length: 5000}, (_, n) => `${n},${`order ${n} has left the central warehouse. `.repeat(4)}\n`);
+        writeFileSync(pathOf('orders.csv.zst'), zstdCompressSync(`n,text\n${rows.join('')}`));
+        const program = `(async () => {
+            using db = require('kiln').open(process.argv[1], {create: true, secret: {key: Buffer.alloc(32, 1)}});
+            const {records} = await db.loadFiles('orders', process.argv[2]);
+            db.write((txn) => txn.container('orders').compress());
+            while (db.read((txn) => txn.compression().pending))
+                await require('node:timers/promises').setTimeout(10);
+            const client = require('kiln').connect(db), [{hash}] = await client.sql("SELECT md5('a') AS hash");
+            await client.close();
+            console.log(records, hash, db.read((txn) => txn.container('orders').compression({exact: true}).ratio > 3));
+        })()`;
+        const env = {...process.env, LD_PRELOAD, KILN_LIBRARY: join(dirname(process.env.KILN_LIBRARY), 'libkiln.so')};
+        const output = execFileSync(process.execPath, ['-e', program, pathOf(`own ${LD_PRELOAD}`), pathOf('orders.csv.zst')],
+            {env, encoding: 'utf8', timeout: 120000});
+        assert.equal(output, '5000 0cc175b9c0f1b6a831c399e269772661 true\n');
+    });
+}
+
+test('collections and containers are compressed, and report their ratio', NEEDS_ZSTD, async () => {
     const db = kiln.open(pathOf('compressed'), {create: true});
     const both = (txn) => [txn.collection('k'), txn.container('r')];
     const line = (n) => `order ${n} was shipped from the central warehouse to customer ${n % 97}, `.repeat(3);

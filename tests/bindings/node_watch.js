@@ -58,6 +58,15 @@ function cases(kind) {
         assert.deepEqual(await all(client.watch('t', {old: true, waitMs: 0, position: changes[0].position})), changes.slice(1));
     });
 
+    it('is closed by await using', async () => {
+        let next;
+        {
+            await using watcher = await client.watch('t');
+            next = watcher.next();
+        }
+        assert.deepEqual(await next, {done: true, value: undefined});
+    });
+
     it('returns a snapshot of keys, and then the ends of commits', async () => {
         await client.transact(new Batch().keyPut('c', Buffer.from([255]), ''));
         const watcher = await client.watch(['c', 't'], {snapshot: true, waitMs: 0}), first = await all(watcher);

@@ -26,15 +26,17 @@ one_case run_node "$here/node_model.js"
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const \(kiln\|Database\) = require/import \1 = require/' >readme.ts
 typed() {
-    "$node_tools/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
+    "$node_tools/node_modules/.bin/tsc" --strict --noEmit --target esnext --module nodenext \
         --typeRoots "$node_tools/node_modules/@types" "$@"
 }
 one_case typed readme.ts
 
-# The examples, except the one that needs a second machine.
+# The examples, except the one that needs a second machine.  A sanitizer does not let Node load libzstd.
 examples_run() {
+    local vault=vault
+    [ -z "${KILN_SANITIZE:-}" ] || vault=
     { sed 's/^import /const /; /^main();/d' readme.ts &&
-        echo 'main().then(query).then(prepared).then(watch).then(vault).then(compatible).then(() => orders()).then(follow);'; } >readme.js &&
+        echo "main().then(query).then(prepared).then(watch).then($vault).then(compatible).then(() => orders()).then(follow);"; } >readme.js &&
         run_node readme.js >readme.txt && grep -qxF '[{"visits":2}]' readme.txt && grep -qx 'tea 1' readme.txt
 }
 one_case examples_run

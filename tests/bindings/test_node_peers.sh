@@ -1,12 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 # The Node binding with other packages: better-sqlite3, Kysely, Drizzle, Knex and esbuild.  The first run
-# installs them from npm in $KILN_BUILD/node-peers, and compiles better-sqlite3.
+# installs them from npm in $KILN_BUILD/node-peers.
 set -u
 # shellcheck source=tests/bindings/node_runner.sh
 . "$KILN_SRC/tests/bindings/node_runner.sh"
-node_runs_peers || { echo "better-sqlite3 12 needs Node 20"; exit 77; }
-node_peers_install node-peers -O0 || exit 1
+node_peers_install || exit 1
 
 # The package of the README, through which other packages find kiln.
 mkdir node_modules/better-sqlite3

@@ -19,6 +19,7 @@ db.write((txn) => {
 assert(db.read((txn) => txn.container('letters').compression().ratio) > 3);
 assert.deepEqual(db.sql('SELECT count(*) AS n FROM letters'), [{n: 5000}]);
 db.close();
+kiln.connect('sealed.db').close(); // its TLS needs libcrypto; encryption takes Node's
 
 const Database = require('node:module').createRequire(resolve('program.js'))('kiln-db/better-sqlite3');
 assert.equal(new Database().function('twice', (n) => 2 * n).prepare('SELECT twice(4)').pluck().get(), 8);

@@ -14,7 +14,8 @@ export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_NO_INDEX=1
 export npm_config_audit=false npm_config_fund=false npm_config_loglevel=error
 export JOBS=${JOBS:-2}
 
-plain() { env -i PATH="/usr/bin:/bin:$(dirname "$(command -v node)")" "$@"; }
+plain() { env -i PATH=/usr/bin:/bin "$@"; }
+plain_node() { plain "$(command -v node)" "$@"; }
 
 # commands_run DIR -- the commands in DIR create, read and check a database
 commands_run() {
@@ -99,7 +100,7 @@ way_minimal() {
 # node_runs NAME
 node_runs() {
     rm -rf node.db
-    plain node -e "const assert = require('assert'), kiln = require('$1');
+    plain_node -e "const assert = require('assert'), kiln = require('$1');
         const db = kiln.open('node.db', {create: true});
         db.write((txn) => txn.container('people', {create: true}).add({name: 'Ada'}));
         assert.deepEqual(db.read((txn) => txn.container('people').get(1)), {name: 'Ada'});
@@ -114,7 +115,7 @@ way_npm() {
     echo '{}' >package.json
     npm install ./dist/*.tgz
     node_runs kiln-db
-    plain node "$here/bundled.js"
+    plain_node "$here/bundled.js"
     npm uninstall kiln-db
     npm install "git+file://$repo"
     node_runs kiln-db

@@ -12,7 +12,7 @@ npm_install_once() {
         export HOME=${KILN_TEST_USER_HOME:-$HOME}
         rm -rf "$1" && mkdir -p "$1" && cd "$1" && cp "$2" package.json &&
             npm install --no-package-lock --no-audit --no-fund --ignore-scripts --include=dev \
-                --loglevel=error && "${@:3}" && cp "$2" installed.json
+                --engine-strict --loglevel=error && "${@:3}" && cp "$2" installed.json
     ) 8>"$1.lock"
 }
 
@@ -20,30 +20,14 @@ npm_install_once() {
 node_tools_install() {
     export NODE_PATH=$node_tools/node_modules
     npm_install_once "$node_tools" "$KILN_SRC/bindings/node/package.json" && return
-    echo "cannot install koffi and TypeScript from the npm registry"
+    echo "cannot install koffi and TypeScript: that needs Node 26 with npm, and the npm registry"
     return 1
 }
 
-# peer_build FLAGS -- with Node's own headers, which node-gyp would otherwise download
-# shellcheck disable=SC2317 # called through npm_install_once
-peer_build() {
-    local prefix
-    prefix=$(dirname "$(realpath "$(command -v node)")")/..
-    [ ! -f "$prefix/include/node/common.gypi" ] || export npm_config_nodedir=$prefix
-    CFLAGS=$1 CXXFLAGS=$1 MAKEFLAGS='' npm run --prefix node_modules/better-sqlite3-peer build-release \
-        >build.log 2>&1 || { tail -20 build.log; return 1; }
-}
-
-# better-sqlite3 12 needs Node 20.
-node_runs_peers() {
-    [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ]
-}
-
-# node_peers_install NAME FLAGS -- installs node_peers.json in $KILN_BUILD/NAME, and adds it to
-# NODE_PATH.  FLAGS follow better-sqlite3's own: with -O0 it compiles in a fraction of the time.
+# Installs node_peers.json, and adds it to NODE_PATH.
 node_peers_install() {
-    NODE_PATH=$NODE_PATH:$KILN_BUILD/$1/node_modules
-    npm_install_once "$KILN_BUILD/$1" "$KILN_SRC/tests/support/node_peers.json" peer_build "$2" && return
+    NODE_PATH=$NODE_PATH:$KILN_BUILD/node-peers/node_modules
+    npm_install_once "$KILN_BUILD/node-peers" "$KILN_SRC/tests/support/node_peers.json" && return
     echo "cannot install better-sqlite3 and the query builders from the npm registry"
     return 1
 }

@@ -10,7 +10,7 @@
 #ifndef KILN_NODE_ADDON_H
 #define KILN_NODE_ADDON_H
 
-#define NAPI_VERSION 8
+#define NAPI_VERSION 10
 #include <node_api.h>
 #include <sqlite3.h>
 #include <stdatomic.h>
