@@ -17,6 +17,11 @@ checks+=',-clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling,
 checks+=',-clang-analyzer-optin.performance.Padding'
 # This check reports the size of an element of an array of pointers as a mistake.
 checks+=',-bugprone-sizeof-expression'
+# These reject what is usual in C: conversions through void, and 0 or a checked number in an enum.
+checks+=',-bugprone-casting-through-void,-bugprone-multi-level-implicit-pointer-conversion,-performance-enum-size'
+checks+=',-bugprone-invalid-enum-default-initialization,-clang-analyzer-optin.core.EnumCastOutOfRange'
+# This one ignores that && and || evaluate their operands in order.
+checks+=',-bugprone-inc-dec-in-conditions'
 
 # The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in
@@ -32,7 +37,8 @@ key=$({ cc "$@" -E "$file" 2>&1; echo "${TIDY_VERSION:-} $checks"; } | sha1sum)
 [ -z "${TIDY_NODES:-}" ] || set -- "$@" -Xclang -analyzer-config -Xclang "max-nodes=$TIDY_NODES"
 [ "$key" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
 rm -f "$stamp"
-if found=$(clang-tidy-22 --quiet --warnings-as-errors='*' --checks="$checks" "$file" -- "$@" 2>&1); then
+# A header may be exempt, so only the file itself is reported.
+if found=$(clang-tidy-22 --quiet --warnings-as-errors='*' --header-filter= --checks="$checks" "$file" -- "$@" 2>&1); then
     echo "$key" >"$stamp"
     exit 0
 fi
