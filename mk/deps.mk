@@ -19,7 +19,7 @@ DEPS_GO    := golang-go git golang-github-hashicorp-raft-dev golang-github-hashi
 DEPS_DOCS  := mkdocs mkdocs-material python3-pymdownx mandoc
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 iproute2 redis-tools python3-redis \
-              zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
+              zsh mypy man-db python3-gevent sqlite3 chromium python3-prometheus-client openssl \
               libhiredis-dev gunicorn curl liblmdb-dev python3-django python3-sqlalchemy python3-pandas python3-pytest \
               zstd xz-utils bzip2 zip lmdb-utils rocksdb-tools tmux patchelf rsync git python3-greenlet python3-alembic \
               btrfs-progs $(DEPS_DOCS) $(DEPS_RUST) $(DEPS_GO)

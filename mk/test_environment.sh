@@ -29,9 +29,9 @@ environment_isolate() {
     export no_proxy=${no_proxy%,}
 
     # pyenv, conda and virtual environments put their own builds of these first in PATH.
-    # The compiler and node remain the user's choice.
+    # The compiler, cmake and node remain the user's choice.
     mkdir -p "$1/bin" || return
-    for name in python3 mypy flake8 gunicorn sqlite3 openssl curl cmake redis-cli; do
+    for name in python3 mypy flake8 gunicorn sqlite3 openssl curl redis-cli; do
         [ ! -x "/usr/bin/$name" ] || ln -s "/usr/bin/$name" "$1/bin/" || return
     done
     PATH=$1/bin:$PATH

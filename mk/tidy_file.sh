@@ -22,6 +22,10 @@ checks+=',-bugprone-casting-through-void,-bugprone-multi-level-implicit-pointer-
 checks+=',-bugprone-invalid-enum-default-initialization,-clang-analyzer-optin.core.EnumCastOutOfRange'
 # This one ignores that && and || evaluate their operands in order.
 checks+=',-bugprone-inc-dec-in-conditions'
+# The analyser does not know C23's va_start, nor that a pointer to a member leads to its struct.
+checks+=',-clang-analyzer-security.VAList,-clang-analyzer-security.ArrayBound'
+# Paths come from the user's environment, and an empty buffer is a null pointer.
+checks+=',-clang-analyzer-optin.taint.*,-clang-analyzer-core.NullPointerArithm'
 
 # The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in

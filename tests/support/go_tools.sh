@@ -8,7 +8,8 @@
 # go_setup DIR -- let Debian's `go` build against the library in KILN_BUILD.  DIR must be new, because
 # Go's cache notices another folder, but no change of kiln.pc or of the headers.
 go_setup() {
-    export PATH=/usr/bin:$PATH
+    CC=$(command -v "${KILN_CC:-gcc}") || return # before Debian's hides it
+    export CC PATH=/usr/bin:$PATH
     unset GOROOT
     command -v go >/dev/null || { echo "go is not installed: run make test-go"; return 1; }
     mkdir -p "$1/pkgconfig" "$1/gopath/src/kiln" || return
@@ -19,5 +20,5 @@ go_setup() {
 
     export PKG_CONFIG_PATH=$1/pkgconfig GOPATH=$1/gopath:/usr/share/gocode GO111MODULE=off
     export GOCACHE=$KILN_BUILD/go-cache GOENV=off GOPROXY=off GOTOOLCHAIN=local GOWORK=off
-    export GOFLAGS='' CGO_ENABLED=1 CC=${KILN_CC:-gcc}
+    export GOFLAGS='' CGO_ENABLED=1
 }

@@ -9,7 +9,8 @@ rust_isolate() {
     for name in $(compgen -e); do
         case $name in CARGO* | RUST* | CLIPPY* | PKG_CONFIG*) unset "$name" ;; esac
     done
-    export PATH=/usr/bin:$PATH CARGO_HOME=$1
+    CC=$(command -v "${KILN_CC:-gcc}") || return # before Debian's hides it
+    export CC PATH=/usr/bin:$PATH CARGO_HOME=$1
     mkdir -p "$1" && cat >"$1/config.toml" <<'END'
 net.offline = true
 source.crates-io.replace-with = "debian"

@@ -164,7 +164,8 @@ def words_are_those_of_redis(node):
 
     known = theirs.client.command()
     for name, ours in node.client.command().items():
-        if name.startswith("kiln.") or name == "object":  # that has its keys in subcommands there
+        # In Redis, OBJECT has its keys in subcommands, and READONLY lacks the argument ANY.
+        if name.startswith("kiln.") or name in ("object", "readonly"):
             continue
         for field in "arity", "first_key_pos", "last_key_pos", "step_count":
             same((name, field, ours[field]), (name, field, known[name][field]))
