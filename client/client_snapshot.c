@@ -357,7 +357,7 @@ pins_return(struct client_snapshot *snapshot)
     for (uint32_t i = 0; i < snapshot->node_count; i++) {
         struct client_channel *channel = &snapshot->nodes[i].channel;
 
-        if (channel->in_flight != 1)
+        if (channel->connection == NULL || channel->in_flight != 1)
             continue;
         if (may_freeze(snapshot))
             channel->connection->skips++;

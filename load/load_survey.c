@@ -78,7 +78,7 @@ file_add(void *context, const char *path)
     struct stat info;
 
     if ((count & (count - 1)) == 0) /* the capacity is the next power of two */
-        files = realloc(files, (count > 0 ? 2 * count : 1) * sizeof(*files));
+        files = realloc(load->files, (count > 0 ? 2 * count : 1) * sizeof(*files));
     if (files == NULL)
         return FTK_FAIL(FTK_NOMEM, "out of memory for the list of files");
     load->files = files;

@@ -45,7 +45,8 @@ CPPFLAGS_ALL := -D_GNU_SOURCE -I. -Iinclude $(CONFIG) $(CPPFLAGS)
 CFLAGS_ALL   := -std=c23 $(ZERO_INIT) $(OPT) -fPIC -fvisibility=hidden -pthread $(WARN_C) \
                 $(WARN_SCHEDULE) $(SAN) $(CFLAGS)
 CXXFLAGS_ALL := -std=c++23 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
-LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
+# With the new tags, LD_LIBRARY_PATH takes precedence over a run path.  Not every linker defaults to them.
+LDFLAGS_ALL  := -pthread -Wl,--enable-new-dtags $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lutf8proc -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
 LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lmicrohttpd -ljansson -ledit -lssl -lcrypto

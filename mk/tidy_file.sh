@@ -26,6 +26,10 @@ checks+=',-bugprone-inc-dec-in-conditions'
 checks+=',-clang-analyzer-security.VAList,-clang-analyzer-security.ArrayBound'
 # Paths come from the user's environment, and an empty buffer is a null pointer.
 checks+=',-clang-analyzer-optin.taint.*,-clang-analyzer-core.NullPointerArithm'
+# A system call returns an error for the descriptor -1, and MAP_FAILED is no fixed address.
+checks+=',-clang-analyzer-unix.StdCLibraryFunctions,-clang-analyzer-core.FixedAddressDereference'
+# Tests run commands, and the analyser does not know that a failed REQUIRE ends one.
+[[ $file != tests/* ]] || checks+=',-bugprone-command-processor,-clang-analyzer-unix.Stream'
 
 # The atomic operations of a schedule build need GCC; FTK_SCHEDULE_QUIET keeps the plain ones.
 case $file in

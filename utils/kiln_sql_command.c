@@ -704,8 +704,10 @@ attempt_run(struct script *script, const char *text)
     script->result = NULL;
     ftk_buffer_clear(&script->out);
     if (script->stream != stdin) {
-        rewind(script->stream);
         script->text = "";
+        if (fseek(script->stream, 0, SEEK_SET) != 0)
+            return statement_fail(script,
+                                  FTK_FAIL_OS(FTK_IO, errno, "cannot read the script again"));
         if ((rc = input_read(script)) != FTK_OK)
             return statement_fail(script, rc);
     }

@@ -24,8 +24,11 @@ pipe_peek(int fd, uint8_t *head, size_t size)
     got = tee(fd, copy[1], size, 0);
     if (got > 0)
         got = read(copy[0], head, (size_t)got);
+    const int err = got < 0 ? errno : 0;
+
     close(copy[0]);
     close(copy[1]);
+    errno = err;
     return got;
 }
 

@@ -35,7 +35,7 @@ is_regular(const char *path)
  * be read only once, and for a descriptor, whose number may be reused for another file.
  */
 static bool
-path_keep(const char *path, char kept[PATH_MAX])
+path_keep(const char *path, char kept[static PATH_MAX])
 {
     static const char *const descriptors[] = {"/dev/fd/", "/dev/stdin", "/proc/"};
     bool keeps = is_regular(path) && (path[0] == '/' || getcwd(kept, PATH_MAX) != NULL);

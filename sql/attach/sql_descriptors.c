@@ -62,6 +62,7 @@ child_detach(void)
 {
     for (struct sql_descriptor *at = descriptors; at != NULL; at = at->next) {
         for (const struct sql_mapping *it = at->mappings; it != NULL; it = it->next)
+            /* NOLINTNEXTLINE(bugprone-unused-return-value): a fork handler cannot report it */
             (void)mmap(it->start, it->size, PROT_READ | PROT_WRITE,
                        MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (at->fd >= 0)

@@ -149,13 +149,14 @@ static kiln_status
 key_column_add(struct sql_table *table, const char *text, uint32_t number, const char *name,
                kiln_field field)
 {
+    static const char one[] = "1";
     struct sql_span key, condition;
     struct sql_column *column;
     bool partial = sql_index_part(text, -1, &condition);
     kiln_status rc;
 
     if (!sql_index_part(text, (int)number, &key))
-        key = (struct sql_span){"1", &"1"[1]};
+        key = (struct sql_span){one, one + 1};
     SQL_TRY(sql_column_add(table, &column));
     column->type = KILN_ANY;
     column->hidden = true;

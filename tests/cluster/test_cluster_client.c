@@ -142,7 +142,7 @@ gateway_check(void)
     CHECK_HAS(REDIS(0, "KILN.TXN shop %s", "CONTAINER once"), "OK");
     snprintf(first, sizeof(first), "%s",
              REDIS(0, "KILN.ONCE me 5 KILN.TXN shop %s", "ADD once '{\"new\":1}'"));
-    CHECK(atoi(first) > 0); /* NOLINT(cert-err34-c) */
+    CHECK(strtol(first, NULL, 10) > 0);
     for (int place = 1; place < NODES; place++)
         CHECK_STR(REDIS(place, "KILN.ONCE me 5 KILN.TXN shop %s", "ADD once '{\"new\":1}'"), first);
     CHECK_STR(REDIS(1, "KILN.TXN shop %s", "COUNT once GET person 1001 GET person 1002"),

@@ -158,6 +158,7 @@ part_check(const struct utils_set *set, uint32_t partition, bool whole,
     uint64_t bytes = 0;
     ftk_status rc;
 
+    FTK_ASSERT(set->parts != NULL && partition < set->count);
     FTK_TRY(utils_set_path(set, partition, path));
     FTK_TRY(utils_file_start_read(path, head_out, &size, &bytes));
     if (whole && bytes != part->bytes)

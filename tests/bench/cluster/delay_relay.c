@@ -113,7 +113,8 @@ connection_add(int listener)
     int client = end_add(accept4(listener, NULL, NULL, SOCK_NONBLOCK));
     int server = end_add(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
 
-    (void)connect(server, (struct sockaddr *)&name, sizeof(name)); /* a read reports a failure */
+    /* NOLINTNEXTLINE(bugprone-unused-return-value): a read reports a failure */
+    (void)connect(server, (struct sockaddr *)&name, sizeof(name));
     ends[client].other = server;
     ends[server].other = client;
     ends[server].connected_ns = ftk_clock_ns() + round_trip_ns;

@@ -29,7 +29,8 @@ link() {
     object=$(printf '%s\n' "${uses[@]}" | sort -u | tr -d '\n-').o
     [ -f "$object" ] ||
         "${cc[@]}" -I"$KILN_SRC/include" "${uses[@]}" -c -o "$object" "$KILN_SRC/tests/unit/bindings/one_engine.c"
-    "${cc[@]}" -o program "$object" -Wl,-S,--export-dynamic-symbol='ftk_*' -L"$lib" -Wl,-rpath,"$lib" "$@" "${needs[@]}"
+    "${cc[@]}" -o program "$object" -Wl,-S,--export-dynamic-symbol='ftk_*' -L"$lib" \
+        -Wl,--enable-new-dtags,-rpath,"$lib" "$@" "${needs[@]}"
 }
 
 # kiln_version may bind elsewhere: see mk/export_engine.sh.

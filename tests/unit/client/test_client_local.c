@@ -97,7 +97,7 @@ only_create_makes_the_directory_of_the_open(void)
 
     REQUIRE(chdir(test_dir()) == 0);
     client = client_of("./host:1");
-    REQUIRE(chdir(before) == 0);
+    REQUIRE(before != NULL && chdir(before) == 0);
     free(before);
     CHECK_STATUS(key_use(client, "1", NULL), KILN_NOTFOUND);
     CHECK_STATUS(kiln_client_create(client, 2, 0), KILN_INVALID);

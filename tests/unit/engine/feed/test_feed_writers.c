@@ -98,7 +98,7 @@ an_export_carries_the_settings_and_a_backup_the_positions(void)
     txn = engine_begin(db, KILN_READ);
     OK(utils_export_write(txn, stream, &progress, db, 1));
     kiln_txn_abort(txn);
-    rewind(stream);
+    REQUIRE(fseek(stream, 0, SEEK_SET) == 0);
     txn = engine_begin(imported, KILN_WRITE);
     OK(export_read(txn, stream, (struct export_reading){0}, &count));
     OK(kiln_feed_describe(txn, container_of(txn, "r"), 0, &info));
