@@ -15,7 +15,8 @@ if [ -z "${KILN_RELEASE_TREE:-}" ]; then
     mkdir -p release/build
     git -C "$KILN_SRC" archive $release | tar -x -C release
     cp -r "$KILN_BUILD/libraft" release/build/ 2>/dev/null || true # saves the download
-    env -u MAKEFLAGS make -s -j2 -C release BUILD=build OPT=-O1
+    # The release expects {0} to clear a whole union.
+    env -u MAKEFLAGS make -s -j2 -C release BUILD=build OPT='-O1 -fzero-init-padding-bits=all'
 fi
 export PYTHONPATH="$KILN_SRC/bindings/python" KILN_LIBRARY="$KILN_BUILD/lib/libkiln.so"
 exec /usr/bin/python3 -B "$KILN_SRC/tests/cluster/support/rolling_upgrade.py" "$KILN_BUILD/bin"

@@ -121,7 +121,8 @@ write_until_stopped(uint64_t seed, bool lazy, FILE *journal)
 {
     struct ftk_random random;
 
-    FTK_ASSERT(journal != NULL);
+    if (journal == NULL)
+        abort();
     ftk_random_seed(&random, seed);
     setvbuf(journal, NULL, _IOLBF, 0);
     fprintf(journal, "\nopen\n"); /* a kill can leave a part of a line */
