@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* KILN_CONCURRENT: what tests/sim/test_concurrent_model.c leaves out. */
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "engine/concurrent/concurrent_internal.h"
@@ -252,13 +253,19 @@ upload_holds_neither_the_lock_nor_its_size(void)
     test_encryption_reset();
 }
 
-/* The spool has no name, so this searches the files that the process has open. */
+/* The spool has no name, so this searches the open files without one. */
 static bool
 open_file_has(const char *text)
 {
     static char bytes[64 << 10];
 
     for (int descriptor = 3; descriptor < 256; descriptor++) {
+        char path[32];
+        struct stat about;
+
+        snprintf(path, sizeof(path), "/proc/self/fd/%d", descriptor);
+        if (stat(path, &about) != 0 || !S_ISREG(about.st_mode) || about.st_nlink > 0)
+            continue;
         const ssize_t size = pread(descriptor, bytes, sizeof(bytes), 0);
 
         if (size > 0 && memmem(bytes, (size_t)size, text, strlen(text)) != NULL)
