@@ -66,7 +66,7 @@ client_locks_fail(struct client_locks *locks, ftk_status status, bool ends)
     if (status != FTK_FAILED)
         ftk_error_copy(&locks->error, status);
     locks->txn.has_failed |= ends;
-    return FTK_FAILED;
+    return FTK_FAIL(FTK_FAILED, "%s", locks->error.text);
 }
 
 ftk_status
