@@ -10,7 +10,7 @@ make -s --no-print-directory -C "$KILN_SRC" rust-deps
 sh "$KILN_SRC/mk/deps.sh" valgrind
 rust_enter bench
 cargo build --quiet --release
-gcc -std=c23 -O3 -fPIC -fno-plt -I"$KILN_SRC/include" -c "$here/rustbench_loops.c"
+"$CC" -std=c23 -O3 -fPIC -fno-plt -I"$KILN_SRC/include" -c "$here/rustbench_loops.c"
 ar rcs libloops.a rustbench_loops.o
 rustc --edition 2021 -C opt-level=3 --extern kiln="$CARGO_TARGET_DIR/release/libkiln.rlib" \
     -L . -l static=loops "$here/rustbench.rs"
