@@ -537,6 +537,7 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
 {
     struct workspace_result *result = &session->result;
     int code = status != FTK_OK && status != FTK_CONFLICT ? result->code : 0;
+    const int error_code = code_of(session, status); /* before the result is cleared */
     uint64_t changes = result->changes;
 
     resp_map(out, 9);
@@ -545,7 +546,7 @@ reply_write(struct client_sql_session *session, ftk_status status, struct resp_o
     resp_text(out, code != 0 ? result->message : status != FTK_OK ? ftk_error_last()->text : "");
     if (status != FTK_OK)
         batch_sql_result_clear(result);
-    batch_sql_number(out, "error_code", code_of(session, status));
+    batch_sql_number(out, "error_code", error_code);
     batch_sql_number(out, "in_transaction", session->in_txn);
     batch_sql_number(out, "changes", (int64_t)changes);
     batch_sql_number(out, "last_id", session->workspace->counters.last_id);

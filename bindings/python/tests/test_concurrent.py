@@ -90,6 +90,15 @@ class Both:
         self.assertEqual(run(self.a, "COMMIT; SELECT * FROM t"), rows)
         self.assertEqual(run(self.a, "SELECT n FROM items"), [(99,), (5,)])
 
+    def test_a_broken_rule_has_its_extended_code(self):
+        run(self.a, "CREATE TABLE t(id INTEGER PRIMARY KEY, email TEXT NOT NULL UNIQUE);"
+                    "INSERT INTO t VALUES (1, 'a')")
+        for kind, row in ("UNIQUE", "2, 'a'"), ("NOTNULL", "2, NULL"), ("PRIMARYKEY", "1, 'b'"):
+            with self.assertRaises(sqlite3.IntegrityError) as raised:
+                run(self.a, f"BEGIN; INSERT INTO t VALUES ({row})")
+            self.assertEqual(raised.exception.sqlite_errorname, "SQLITE_CONSTRAINT_" + kind)
+            self.a.rollback()
+
     def test_a_migration_is_a_conflict_only_if_it_changes_a_result(self):
         for later in "COMMIT", "INSERT INTO items(n) VALUES (0); COMMIT":
             run(self.a, f"BEGIN; SELECT * FROM items WHERE id = 2; {TAKE}")
