@@ -119,7 +119,7 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
     sources = [*sorted((HERE / "kiln").rglob("*.py")), HERE / "kiln" / "py.typed"]
     files = {str(path.relative_to(HERE)): path.read_bytes() for path in sources} | native
     if BUNDLE.exists():
-        files["kiln/parquet_pyarrow.py"] = (ROOT / "parquet" / "parquet_pyarrow.py").read_bytes()
+        files["kiln/parquet_pyarrow.py"] = (ROOT / "load/parquet/parquet_pyarrow.py").read_bytes()
         files[f"{info}/LICENSE"] = (ROOT / "LICENSE").read_bytes()
     files[f"{info}/METADATA"] = _metadata()
     files[f"{info}/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
