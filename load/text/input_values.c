@@ -42,6 +42,7 @@ is_exact(uint64_t digits)
 FTK_NOINLINE double
 long_quotient(uint64_t digits, size_t places)
 {
+    FTK_ASSERT(places <= INPUT_PLACES_MAX);
     const uint64_t divisor = (uint64_t)(powers[places] / (double)(UINT64_C(1) << places));
     const int shift = 62 + __builtin_clzll(digits | 1) - __builtin_clzll(divisor);
     const __uint128_t dividend = (__uint128_t)digits << shift;
