@@ -19,7 +19,7 @@ rm -f /var/lib/man-db/auto-update # rebuilding the index of all manual pages tak
 
 dpkg --install "$@"
 # shellcheck disable=SC2046 # words on purpose
-cc -std=c23 -o first "$first" $(pkg-config --cflags --libs kiln)
+cc -std=c11 -o first "$first" $(pkg-config --cflags --libs kiln)
 ./first | grep -qx Oslo
 kiln get first.db capitals Norway | grep -q Oslo
 python3 -c 'import kiln; assert kiln.open("first.db").read().collection("capitals")[b"Norway"]'

@@ -17,15 +17,14 @@ static void
 damage(const char *text)
 {
     enum { BYTES_MAX = 1 << 24 };
+    static char bytes[BYTES_MAX];
     FILE *file = fopen(test_path("db/data.kdb"), "r+b");
-    char *bytes = malloc(BYTES_MAX);
 
-    REQUIRE(file != NULL && bytes != NULL);
+    REQUIRE(file != NULL);
     const char *found = memmem(bytes, fread(bytes, 1, BYTES_MAX, file), text, strlen(text));
     REQUIRE(found != NULL);
     CHECK(fseek(file, found - bytes, SEEK_SET) == 0 && fputc('X', file) == 'X');
     CHECK(fclose(file) == 0);
-    free(bytes);
 }
 
 /* Only the last record has `late`, and only the one before it an array. */
