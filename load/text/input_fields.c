@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* load/text/input_fields.c -- the table of fields, their evidence, and their values. */
+#include <ctype.h>
 #include <string.h>
 
 #include "ftk/checksum.h"
@@ -258,6 +259,24 @@ example_merge(struct load_input *input, struct input_example *to, const struct i
     }
 }
 
+/* Keep the value that has left the field without a reading. */
+static void
+odd_merge(struct load_input *input, const struct input_chunk *chunk, struct input_field *field,
+          const struct input_example *odd)
+{
+    struct input_evidence *evidence = &field->evidence;
+    const char *text = (const char *)chunk->text.bytes;
+
+    example_merge(input, &evidence->odd, odd);
+    if (!field->column || field->declared || evidence->odd.line <= evidence->first.line)
+        return;
+    for (size_t i = 0; i < odd->size; i++)
+        if (isdigit((uint8_t)odd->text[i]))
+            return; /* a code such as K1A 0B1 may well follow numbers */
+    if (input__row_has_names(input, text + odd->offset, text + chunk->text.size))
+        evidence->names_line = evidence->odd.line;
+}
+
 ftk_status
 input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
 {
@@ -294,8 +313,8 @@ input__evidence_merge(struct load_input *input, struct input_chunk *chunk)
         to->excluded |= from->excluded;
         words_merge(to, from);
         example_merge(input, &to->first, &from->first);
-        if (to->readings == 0)
-            example_merge(input, &to->odd, from->odd.size > 0 ? &from->odd : &from->first);
+        if (to->readings == 0 && to->odd.size == 0)
+            odd_merge(input, chunk, field, from->odd.size > 0 ? &from->odd : &from->first);
     }
 out:
     return rc;

@@ -112,6 +112,7 @@ struct input_evidence {
     kiln_type tag;                   /* of a value such as {"$bytes": "00"} */
     uint64_t judged, typed;          /* values that were classified, and those with a reading */
     struct input_example first, odd; /* odd: the value that left no reading */
+    uint64_t names_line;             /* that of `odd`, if its row could be another header */
     uint32_t excluded;               /* readings that some value lacks, though it has others */
     uint64_t marked;                 /* values that are markers such as NA */
     uint32_t skips; /* so many of the next values of a text field are not classified */
@@ -515,6 +516,13 @@ input__has_outer_spaces(const struct input_cell *cell)
 bool input__is_padded(const struct input_split *split);
 /* Returns FTK_INVALID, with the options for both readings, if the row contradicts the layout. */
 ftk_status input__row_verify(struct input_chunk *chunk, const struct input_split *split);
+
+/* ---- input with two readings (input_doubts.c) ------------------------------------------------ */
+
+/* After a survey of CSV.  Returns FTK_INVALID, with the options for both readings, if it has two. */
+ftk_status input__readings_check(const struct load_input *input);
+/* Whether a row could be a header: its cells are different, and none resembles a value. */
+bool input__row_has_names(const struct load_input *input, const char *row, const char *end);
 /* Returns FTK_INVALID, because the header may be data.  The message starts with `evidence`. */
 ftk_status input__header_refuse(const struct load_input *input, const char *evidence);
 
@@ -548,6 +556,8 @@ ftk_status input__order_choose(struct load_input *input);
 
 /* Refuse a first row that may be data under the header of another part, as split(1) leaves it. */
 ftk_status input__part_check(const struct load_input *input);
+/* The same for the columns that earlier loads have given the target. */
+ftk_status input__stored_check(const struct load_input *input, kiln_txn *txn);
 
 /* ---- COPY text (input_copy.c) ---------------------------------------------------------------- */
 

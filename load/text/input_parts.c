@@ -2,6 +2,8 @@
 /* load/text/input_parts.c -- see input_parts.h. */
 #include "load/text/input_parts.h"
 
+#include <inttypes.h>
+
 #include "load/text/input_internal.h"
 
 void
@@ -74,4 +76,51 @@ input__part_check(const struct load_input *input)
         "the header has no name in common with that of an earlier file, so one of them "
         "may be data; --skip 0 gives each file a header, and --fields with the names of "
         "the columns loads files without one");
+}
+
+struct comparison {
+    const struct load_input *input;
+    kiln_txn *txn;
+    size_t width, shared; /* of the stored columns; those of them that the header has */
+};
+
+static kiln_status
+column_compare(void *context, const kiln_column_info *column)
+{
+    struct comparison *comparison = context;
+    const struct input_fields *fields = &comparison->input->fields;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    if ((column->flags & KILN_COLUMN_TOP) == 0)
+        return KILN_OK;
+    FTK_TRY(kiln_field_name(comparison->txn, column->field, name, sizeof(name)));
+    comparison->width++;
+    for (uint32_t i = 0; i < input__field_count(fields); i++)
+        comparison->shared +=
+            strcasecmp(name, input__field_name(fields, input__field(fields, i))) == 0;
+out:
+    return rc;
+}
+
+ftk_status
+input__stored_check(const struct load_input *input, kiln_txn *txn)
+{
+    const struct load_target *target = input->target;
+    struct comparison comparison = {.input = input, .txn = txn};
+    kiln_column_visitor visitor = {.each = column_compare, .context = &comparison};
+    ftk_status rc;
+
+    /* A table refuses names that are not its own, and input__part_check compares a load's files. */
+    if ((input->doubts & INPUT_DOUBT_HEADER) == 0 || target->is_table || target->is_empty)
+        return FTK_OK;
+    FTK_TRY(kiln_columns_each(txn, target->container, &visitor));
+    if (comparison.shared == 0 && comparison.width == input->columns.size / sizeof(uint32_t))
+        rc = FTK_FAIL(FTK_INVALID,
+                      "line %" PRIu64 " has no name of the container's columns, so it may be data; "
+                      "--skip %" PRIu64 " makes it the header, and --fields with the names of the "
+                      "columns loads it",
+                      input->header_line, input->header_line - 1);
+out:
+    return rc;
 }

@@ -618,6 +618,10 @@ load_input_bind(void *reader, kiln_txn *txn, struct load_target *target)
 
     input->target = target;
     target->is_lenient = input->format == INPUT_CSV && !input__is_copy(&input->dialect);
-    rc = input__fields_bind(input, txn);
-    return rc == FTK_OK && input->format == INPUT_CSV ? input__order_choose(input) : rc;
+    FTK_TRY(input__stored_check(input, txn));
+    FTK_TRY(input__fields_bind(input, txn));
+    if (input->format == INPUT_CSV)
+        rc = input__order_choose(input);
+out:
+    return rc;
 }

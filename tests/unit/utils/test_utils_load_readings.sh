@@ -101,6 +101,24 @@ clean '151 {"id":7,"1":"x","2":"y"}'
 echo '[["Ann","NA"],["Bob",3]]' >f
 clean '2 {"column1":"Bob","column2":3}'
 
+# ---- one word above numbers does not outweigh numbers above numbers
+printf '1,Ann,xx,40\n2,Bob,1,35\n3,Eve,1,20\n' >f
+advises - '3 {"column1":3,"column2":"Eve","column3":"1","column4":20}'
+printf 'id,total,2020\n1,2,3\n' >f
+clean '1 {"id":1,"total":2,"2020":3}'
+
+# ---- a later file of words, for a container that has other names for as many columns
+printf 'name,town\nAnn,Oslo\n' >f
+printf 'Bob,Rome\nEve,Bern\n' >g
+run 0 record load later c f
+run 1 record load later c g
+says err.txt '--skip 0 makes it the header, and --fields'
+run 0 record load later c g --fields name,town
+run 0 sql later "SELECT group_concat(name) FROM c"
+says out.txt Ann,Bob,Eve
+printf 'Name,land\nIda,Peru\n' >g
+run 0 record load later c g
+
 # ---- the suffix of a repeated name makes no word of a value
 printf '1.0e+00,1.0e+00\n2.5,3.5\n' >f
 advises - '2 {"column1":2.5,"column2":3.5}'
@@ -131,6 +149,16 @@ run 1 record load none c f --dry-run
 says err.txt 'line 152 may be the header of another table'
 [ "$(summary '--skip 0')" = '301 {"item":"Oslo","price":"7","stock":"4"}' ] ||
     fault "another table: $(cat notes.txt)"
+for tables in 'month,sales\n1960-01,5\n1960-02,6\nmonth,robberies\n1966-01,41\n' \
+    'item,price\ntea,2\nrice,3\noil,4\ntown,people\nOslo,7\n' \
+    'id,item,price\n1,tea,2\n2,oil,3\nname,town,land\nAnn,Oslo,NO\nBob,Rome,IT\nEve,Bern,CH\n'; do
+    printf "$tables" >f
+    run 1 record load none c f --dry-run
+    says err.txt 'may be the header of another table'
+    run 0 record load none c f --dry-run --skip 0
+done
+printf 'item,added,price\ntea,13:05,2\noil,13:06,3\nrice,13:07,free\n' >f
+run 0 record load none c f --dry-run
 for row in oil,sold,sold oil,NA,- oil,free,3; do
     printf 'item,price,stock\ntea,2,5\n%s\nrice,1,1\n' "$row" >f
     run 0 record load none c f --dry-run
