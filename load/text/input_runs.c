@@ -34,7 +34,7 @@ width_choose(const struct input_chunk *chunk)
         dialect->line_end != '\n' || dialect->separator == ' ' ||
         dialect->separator == dialect->quote || width < 2 || width > INPUT_RUN_CELLS_MAX / 2)
         return 0;
-    if (input->doubts != 0 && input__verifies(chunk))
+    if ((input->doubts & ~INPUT_DOUBT_HEADER) != 0 && input__verifies(chunk))
         return 0;
     for (size_t i = 0; i < width; i++) {
         const struct input_field *field = input__field(&chunk->fields, columns[i]);
@@ -60,6 +60,7 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
     while (chunk->last && run->limit > chunk->at && (uint8_t)run->limit[-1] <= '\r')
         run->limit--; /* the last row may have totals */
     run->numeric_nulls = false;
+    run->seeks_names = (chunk->input->doubts & INPUT_DOUBT_HEADER) != 0 && input__verifies(chunk);
     memset(kinds, 0, sizeof(run->kinds));
     kinds[' '] = kinds['\t'] = KIND_BLANK | KIND_FILLER;
     kinds['\r'] = KIND_FILLER;
@@ -151,6 +152,31 @@ row_may_be_header(const struct input_run *run, const int32_t *stops)
     return true;
 }
 
+/* Whether a cell of the row may be the name of its column, which input_verify.c must see. */
+static bool
+row_may_have_name(const struct input_run *run, const int32_t *stops)
+{
+    const struct input_repeats *repeats = &run->chunk->input->repeats;
+    const struct input_cell *names = (const void *)repeats->cells.bytes;
+
+    for (size_t i = 0; i < repeats->count; i++) {
+        const struct ftk_text name = names[i].text;
+        const struct ftk_text cell = {run->text + (stops[i] + 1),
+                                      (size_t)(stops[i + 1] - stops[i] - 1)};
+
+        if (name.size == 0 || cell.size < name.size)
+            continue;
+        const uint8_t edges =
+            run->kinds[(uint8_t)cell.bytes[0]] | run->kinds[(uint8_t)cell.bytes[cell.size - 1]];
+
+        if (cell.size > name.size && (edges & KIND_FILLER) == 0)
+            continue;
+        if (memmem(cell.bytes, cell.size, name.bytes, name.size) != NULL)
+            return true;
+    }
+    return false;
+}
+
 size_t
 input__run_split(struct input_run *run, size_t rows_max)
 {
@@ -190,6 +216,8 @@ input__run_split(struct input_run *run, size_t rows_max)
         if (to < end || text[to[-1]] != '\n' || !row_is_plain(run, text + (before + 1)) ||
             row_may_be_header(run, to - width - 1) ||
             (uint64_t)(to[-1] - before) > input->options.record_bytes_max)
+            break;
+        if (run->seeks_names && row_may_have_name(run, to - width - 1))
             break;
     }
     return run->row_count;

@@ -22,6 +22,7 @@ struct input_run {
     size_t width;       /* columns; 0 if the input has no runs */
     uint8_t kinds[256]; /* of each byte, at the edge of a cell */
     bool numeric_nulls; /* a word of --null may be a numeral */
+    bool seeks_names;   /* a run ends before a row in which a name of the header recurs */
     const char *text;   /* of the first row */
     size_t row_count;
     /* Cell i of the run lies between the separators or line ends at stops[i] and stops[i + 1]. */
