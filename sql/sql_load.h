@@ -45,7 +45,7 @@ struct sql_load_calls {
 
     uint32_t (*needs)(const struct sql_load *load);
     kiln_field (*key)(const struct sql_load *load); /* its INTEGER PRIMARY KEY, or 0 */
-    /* The name of that column if it has AUTOINCREMENT, or "".  It is borrowed until `close`. */
+    /* The name of that column, or "".  It is borrowed until `close`. */
     const char *(*counted)(const struct sql_load *load);
     /* The type of a column as CREATE TABLE has spelled it, or "".  It is borrowed until `close`. */
     const char *(*declared)(const struct sql_load *load, kiln_field field);

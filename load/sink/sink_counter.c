@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load/sink/sink_counter.c -- advances the counter of an AUTOINCREMENT table in partitions.
+ * load/sink/sink_counter.c -- advances the counter of a table's keys in partitions.
  *
  * The rows of a load do not take their keys from that counter (client/sql/client_sql_keys.c).
- * Without this step, SQL would generate the key of a loaded row again once that row is deleted.
+ * Without this step, an open connection would generate a lower key than those of the load.
  */
 #include <inttypes.h>
 

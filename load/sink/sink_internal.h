@@ -114,7 +114,7 @@ struct sink_cluster {
     const struct partition_container
         *table;            /* in `to.schema`; NULL: it is none from CREATE TABLE */
     kiln_field needed_key; /* an INTEGER PRIMARY KEY that only a session can generate, or 0 */
-    char counted[KILN_NAME_MAX + 1]; /* the table's column with AUTOINCREMENT, or empty */
+    char counted[KILN_NAME_MAX + 1]; /* the table's INTEGER PRIMARY KEY, or empty */
     bool has_path;                   /* it is decided whether there is a session */
     struct sink_session *session; /* it stores the rows of a table that needs the partitions' SQL */
     uint32_t tag;                 /* the container's id; 0: not known yet */

@@ -153,7 +153,8 @@ later_headers_check(const struct load_input *input)
     if ((line = other_header_find(input)) == 0)
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
-                    "line %" PRIu64 " may be the header of another table, because it has only words "
+                    "line %" PRIu64
+                    " may be the header of another table, because it has only words "
                     "below numbers or dates; split or correct the file, or load the line as data "
                     "with --skip %" PRIu64,
                     line, input->header_line - 1);

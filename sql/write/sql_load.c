@@ -291,9 +291,7 @@ load_counted(const struct sql_load *load)
 {
     const struct sql_table *table = load->table;
 
-    if (!table->autoincrement || table->key_column < 0)
-        return "";
-    return table->columns[table->key_column].name;
+    return table->key_column >= 0 ? table->columns[table->key_column].name : "";
 }
 
 static const char *

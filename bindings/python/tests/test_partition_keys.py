@@ -143,6 +143,13 @@ class PartitionKeys(OneNode):
         self.assertGreater(self.connect().execute("INSERT INTO u(n) VALUES (0)").lastrowid, 501)
         self.assertGreater(self.client.add("u", {"n": 1}), 0)
 
+    def test_a_key_is_higher_than_those_of_a_load(self):
+        db = self.connect("CREATE TABLE t(id INTEGER PRIMARY KEY, n); INSERT INTO t(n) VALUES (0)")
+        with open("rows.csv", "w") as file:
+            file.write("id,n\n9000,1\n")
+        self.client.load_files("t", "rows.csv")
+        self.assertGreater(db.execute("INSERT INTO t(n) VALUES (0)").lastrowid, 9000)
+
     def test_autoincrement_passes_the_keys_of_a_load(self):
         db = self.connect()
         for extra in "", "CONSTRAINT partition_key":
