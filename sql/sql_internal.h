@@ -79,10 +79,11 @@ struct sql_column {
     kiln_field path[SQL_PATH_MAX];
     uint32_t path_count;
     kiln_type type;
-    bool repeated;   /* it is declared as an array, so even a single value reads as one */
-    bool may_repeat; /* some row may have an array; this chooses plans, and changes no value */
-    bool hidden;     /* a nested path, an alias, or a computed key of an index */
-    bool alias;      /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
+    bool repeated;    /* it is declared as an array, so even a single value reads as one */
+    bool may_repeat;  /* some row may have an array; this chooses plans, and changes no value */
+    bool hidden;      /* a nested path, an alias, or a computed key of an index */
+    bool is_unfilled; /* such a key of a provisional index, which older rows may lack */
+    bool alias;       /* rowid, oid or _rowid_, for the INTEGER PRIMARY KEY */
     bool not_null;
     bool is_stored;       /* a generated column that is STORED */
     int null_action;      /* its ON CONFLICT; 0: none */
@@ -663,6 +664,8 @@ kiln_status sql_stored_text_check(kiln_sql *sql, const char *text);
 int sql_path_owner(const struct sql_table *table, const char *name);
 /* '$."a"."b"' for "doc.a.b", a path in the column `owner`; NULL if memory is short. */
 char *sql_path_text(const struct sql_table *table, uint32_t owner, const char *name);
+/* The expression for a path in the JSON column `owner`; NULL without memory. */
+char *sql_path_expression(const struct sql_table *table, uint32_t owner, const char *name);
 /* Adds the hidden column of such a name.  With a field, that holds its value. */
 kiln_status sql_path_add(struct sql_table *table, const char *name, kiln_field field);
 /* Adds the paths that statements have named; in a program's own connection, those of a sample. */
@@ -743,8 +746,8 @@ kiln_status sql_index_drop(kiln_sql *sql, const kiln_index_info *index);
  * of a table WITHOUT ROWID.  Returns the number of keys. */
 uint32_t sql_update_order(const struct sql_table *table,
                           kiln_column order_out[KILN_INDEX_PARTS_MAX]);
-/* Adds the hidden columns that hold the computed keys of an index, and notes a primary key. */
-kiln_status sql_index_columns_add(void *table, const kiln_index_info *index);
+/* Adds the hidden columns that hold the computed keys of its indexes, and notes a primary key. */
+kiln_status sql_index_columns_add(struct sql_table *table);
 
 /* ---- sql_values.c ---------------------------------------------------------------------------- */
 
@@ -852,13 +855,21 @@ kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
 void sql_doubts_forget(kiln_sql *sql, bool all);
 /* Applies the foreign keys that refer to a table that is about to be dropped. */
 kiln_status sql_references_release(struct sql_table *table);
+/* Consecutive records of a table.  A call that takes it moves it to the next ones. */
+struct sql_id_slice {
+    uint64_t first_id, count_max;
+    bool is_last; /* the call has reached the end of the table */
+};
+
 /* Computes the fields of all records again.  `added` gets its default; -1: no column does.
  * With `checks`, each must satisfy NOT NULL and CHECK.  Without, an added column's are checked as
  * far as they can differ between rows. */
 kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
 /* Computes the keys of the table's indexes again.  The change feed shows no update for that, unless
- * `columns_may_change`: a function of a generated column may have been replaced. */
-kiln_status sql_keys_rewrite(struct sql_table *table, bool columns_may_change);
+ * `columns_may_change`: a function of a generated column may have been replaced.  A NULL slice
+ * stands for all records. */
+kiln_status sql_keys_rewrite(struct sql_table *table, bool columns_may_change,
+                             struct sql_id_slice *slice);
 
 /* ---- sql_settings.c -------------------------------------------------------------------------- */
 

@@ -80,6 +80,8 @@ static struct template template_of(const struct sql_node *value)
 static bool
 is_key(const struct sql_column *column)
 {
+    if (column->is_unfilled)
+        return false;
     return column->hidden && column->expression != NULL && column->collation == NULL;
 }
 

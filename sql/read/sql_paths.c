@@ -40,6 +40,17 @@ sql_path_text(const struct sql_table *table, uint32_t owner, const char *name)
     return sqlite3_str_finish(text);
 }
 
+char *
+sql_path_expression(const struct sql_table *table, uint32_t owner, const char *name)
+{
+    char *path = sql_path_text(table, owner, name), *expression = NULL;
+
+    if (path != NULL)
+        expression = sqlite3_mprintf("json_extract(\"%w\", %Q)", table->columns[owner].name, path);
+    sqlite3_free(path);
+    return expression;
+}
+
 kiln_status
 sql_path_add(struct sql_table *table, const char *name, kiln_field field)
 {
@@ -53,13 +64,11 @@ sql_path_add(struct sql_table *table, const char *name, kiln_field field)
     SQL_TRY(sql_column_add(table, &column));
     *column = (struct sql_column){.type = KILN_ANY, .hidden = true, .json_of = (uint32_t)owner + 1};
     SQL_TRY(sql_copy(table->sql, name, &column->name));
-    column->json_path = sql_path_text(table, (uint32_t)owner, name);
-    if (field != 0 && column->json_path != NULL) {
-        column->expression = sqlite3_mprintf("json_extract(\"%w\", %Q)", table->columns[owner].name,
-                                             column->json_path);
+    if (field != 0) {
+        column->expression = sql_path_expression(table, (uint32_t)owner, name);
         column->path[column->path_count++] = field;
-        sqlite3_free(column->json_path);
-        column->json_path = NULL;
+    } else {
+        column->json_path = sql_path_text(table, (uint32_t)owner, name);
     }
     if (column->json_path == NULL && column->expression == NULL)
         rc = sql_no_memory(table->sql);

@@ -479,12 +479,31 @@ dictionary_change(const struct ddl *ddl)
 }
 
 /* The engine refuses to rename or drop what a stored statement names, unless SQL asks for it. */
+/* The stored statement of an index that is being built would not follow a change of its table. */
+static kiln_status
+builds_cancel(const struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    const struct sql_table *table = sql_table_find(sql, ddl->table);
+    bool has_dropped = false;
+    kiln_status rc = KILN_OK;
+
+    if (table != NULL && (ddl->action == ALTER_TABLE || ddl->action == DROP_TABLE))
+        SQL_KILN(sql, kiln_provisional_keys_drop(sql->txn, table->container, &has_dropped));
+    if (has_dropped)
+        rc = sql_sync(sql, NULL);
+out:
+    return rc;
+}
+
 static kiln_status
 exempt_change(const struct ddl *ddl)
 {
     const bool was_exempt = kiln_txn_exempt(ddl->sql->txn, true);
-    const kiln_status rc = dictionary_change(ddl);
+    kiln_status rc = builds_cancel(ddl);
 
+    if (rc == KILN_OK)
+        rc = dictionary_change(ddl);
     (void)kiln_txn_exempt(ddl->sql->txn, was_exempt);
     return rc;
 }
@@ -721,7 +740,7 @@ sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t c
         return rc;
     if (ddl.action != CREATE_INDEX)
         return sql_atomically(sql, ddl_run, &ddl);
-    struct sql_index_build build = {0};
+    struct sql_index_build build = {.name = ddl.name};
 
     ddl.build = &build;
     return sql_index_build_run(sql, ddl.table, &build, ddl_run, &ddl);

@@ -145,34 +145,50 @@ sql_index_constraint(const struct sql_table *table, const kiln_index_info *index
     return 0;
 }
 
+/* The expression of a key; NULL without memory. */
+static char *
+key_expression(const struct sql_table *table, const char *text, uint32_t number)
+{
+    static const char one[] = "1";
+    struct sql_span key, condition;
+    char name[SQL_NAME_BYTES];
+
+    if (!sql_index_part(text, (int)number, &key))
+        key = (struct sql_span){one, one + 1};
+    const struct sql_token first = sql_token_at(key.text);
+    const bool is_name = first.text + first.size == key.end && sql_token_name(first, name);
+    const int owner = is_name ? sql_path_owner(table, name) : -1;
+
+    if (owner >= 0)
+        return sql_path_expression(table, (uint32_t)owner, name);
+    if (sql_index_part(text, -1, &condition))
+        return sqlite3_mprintf("CASE WHEN (%.*s\n) THEN (%.*s) END", SQL_SPAN(condition),
+                               SQL_SPAN(key));
+    return sqlite3_mprintf("%.*s", SQL_SPAN(key));
+}
+
 static kiln_status
 key_column_add(struct sql_table *table, const char *text, uint32_t number, const char *name,
                kiln_field field)
 {
-    static const char one[] = "1";
-    struct sql_span key, condition;
     struct sql_column *column;
-    bool partial = sql_index_part(text, -1, &condition);
     kiln_status rc;
 
-    if (!sql_index_part(text, (int)number, &key))
-        key = (struct sql_span){one, one + 1};
     SQL_TRY(sql_column_add(table, &column));
     column->type = KILN_ANY;
     column->hidden = true;
+    column->is_unfilled = kiln_field_is_provisional(name);
     column->path[column->path_count++] = field;
     SQL_TRY(sql_copy(table->sql, name, &column->name));
-    column->expression = partial ? sqlite3_mprintf("CASE WHEN (%.*s\n) THEN (%.*s) END",
-                                                   SQL_SPAN(condition), SQL_SPAN(key))
-                                 : sqlite3_mprintf("%.*s", SQL_SPAN(key));
+    column->expression = key_expression(table, text, number);
     if (column->expression == NULL)
         rc = sql_no_memory(table->sql);
 out:
     return rc;
 }
 
-kiln_status
-sql_index_columns_add(void *context, const kiln_index_info *index)
+static kiln_status
+columns_add(void *context, const kiln_index_info *index)
 {
     struct sql_table *table = context;
     const char *text = sql_index_stored(table, index->name);
@@ -197,6 +213,28 @@ sql_index_columns_add(void *context, const kiln_index_info *index)
     }
 out:
     return rc;
+}
+
+static int
+provisional_visit(void *context, const kiln_index_info *index)
+{
+    struct visiting *visiting = context;
+
+    if (kiln_index_is_provisional(index->name) && index->container != 0)
+        visiting->status = visiting->visit(visiting->context, index);
+    return visiting->status != KILN_OK;
+}
+
+kiln_status
+sql_index_columns_add(struct sql_table *table)
+{
+    struct visiting visiting = {columns_add, table, KILN_OK};
+    kiln_status rc = sql_indexes_visit(table->sql, table, columns_add, table);
+
+    if (rc != KILN_OK)
+        return rc;
+    rc = sql_indexes_each(table, provisional_visit, &visiting);
+    return visiting.status != KILN_OK ? visiting.status : sql_kiln(table->sql, rc);
 }
 
 uint32_t
@@ -270,9 +308,13 @@ provisional_adopt(kiln_sql *sql, const struct sql_index_build *build,
     if (kiln_index_describe(sql->txn, build->index, &info) != KILN_OK ||
         strcmp(info.name, build->provisional.name) != 0 || !has_parts(&info, options))
         return KILN_OK;
-    if (info.state == KILN_INDEX_READY) {
+    if (info.state == KILN_INDEX_READY && (build->is_filled || !build->computes)) {
+        const kiln_status rc = sql_object_delete(sql, SQL_INDEX, info.name);
+
         *index_out = info.index;
-        return sql_kiln(sql, kiln_index_rename(sql->txn, info.index, options->name));
+        return rc != KILN_OK
+                   ? rc
+                   : sql_kiln(sql, kiln_index_rename(sql->txn, info.index, options->name));
     }
     if (info.state != KILN_INDEX_FAILED)
         return KILN_OK;
@@ -282,11 +324,37 @@ provisional_adopt(kiln_sql *sql, const struct sql_index_build *build,
                     options->name, name + strlen(info.name));
 }
 
+/* One of SQLite's indexes on its way to the dictionary. */
+struct mirror {
+    const struct sql_table *table;
+    struct sql_index_build *build;
+    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
+    uint32_t count;
+    int first;        /* the column of its first key */
+    bool computes;    /* it has defined a field */
+    bool expressions; /* it needs its text */
+    bool foreign;     /* SQLite alone could not create it */
+    bool is_adopted;  /* it was the provisional index */
+};
+
+/* Whether a statement inside a transaction can leave the build to the background. */
+static bool
+may_defer(const struct mirror *mirror, const kiln_index_options *options)
+{
+    const struct sql_table *table = mirror->table;
+
+    if (mirror->computes || (options->flags & KILN_UNIQUE) != 0)
+        return false;
+    return mirror->build->index == 0 &&
+           kiln_index_wants_background(table->sql->txn, table->container);
+}
+
 /* `text` is its CREATE INDEX statement, or NULL. */
 static kiln_status
-index_define(const struct sql_table *table, kiln_index_options *options, const char *text,
-             struct sql_index_build *build)
+index_define(struct mirror *mirror, kiln_index_options *options, const char *text)
 {
+    const struct sql_table *table = mirror->table;
+    struct sql_index_build *build = mirror->build;
     kiln_sql *sql = table->sql;
     struct sql_partial partial;
     kiln_index index = 0;
@@ -294,14 +362,16 @@ index_define(const struct sql_table *table, kiln_index_options *options, const c
     options->size = sizeof(*options);
     options->container = table->container;
     kiln_status rc = sql_partial_read(table, text, options, &partial);
+    const bool is_apart = build->begins || may_defer(mirror, options);
+
     options->flags |= partial.total ? KILN_INDEX_TOTAL : 0;
-    options->flags |= partial.count > 0 ? KILN_BACKGROUND : 0; /* so that it is built only once */
-    if (build->begins) {
-        options->name = build->provisional.name;
+    if (is_apart || partial.count > 0) /* the latter is then built only once */
         options->flags |= KILN_BACKGROUND;
-    } else if (rc == KILN_OK && build->index != 0) {
+    if (build->begins)
+        options->name = build->provisional.name;
+    else if (rc == KILN_OK && build->index != 0)
         rc = provisional_adopt(sql, build, options, &index);
-    }
+    mirror->is_adopted = index != 0;
     if (rc == KILN_OK && index == 0)
         rc = sql_kiln(sql, kiln_index_define(sql->txn, options, &index));
     if (build->begins)
@@ -315,25 +385,14 @@ index_define(const struct sql_table *table, kiln_index_options *options, const c
     return rc;
 }
 
-/* One of SQLite's indexes on its way to the dictionary. */
-struct mirror {
-    const struct sql_table *table;
-    struct sql_index_build *build;
-    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
-    uint32_t count;
-    int first;        /* the column of its first key */
-    bool computes;    /* it has defined a field */
-    bool expressions; /* it needs its text */
-    bool foreign;     /* SQLite alone could not create it */
-};
-
 /* `name` NULL takes a free one. */
 static kiln_status
 computed_define(struct mirror *mirror, const char *name, kiln_field *field_out)
 {
     const struct sql_table *table = mirror->table;
     kiln_txn *txn = table->sql->txn;
-    char spare[32];
+    struct sql_index_build *build = mirror->build;
+    char spare[32], provisional[sizeof(build->provisional.name) + 8];
 
     if (table->sql->remote != NULL)
         return sql_remote_refuse(
@@ -344,16 +403,22 @@ computed_define(struct mirror *mirror, const char *name, kiln_field *field_out)
                         "an index with an expression or a unique partial index needs a table from "
                         "CREATE TABLE, which %s is not",
                         table->name);
-    if (mirror->build->begins) {
-        mirror->build->is_declined = true;
-        return sql_fail(table->sql, KILN_UNSUPPORTED, "the index needs the writer lock");
-    }
     mirror->computes = true;
     mirror->expressions |= name == NULL;
     for (uint32_t number = 1; name == NULL; number++) {
         sqlite3_snprintf(sizeof(spare), spare, KEY_FIELD "%u", number);
         if (kiln_container_field_find(txn, table->container, spare, NULL, NULL) != KILN_OK)
             name = spare;
+    }
+    sqlite3_snprintf(sizeof(provisional), provisional, "%s$%u", build->provisional.name,
+                     mirror->count);
+    if (build->begins) {
+        build->computes = true;
+        name = provisional;
+    } else if (build->computes && kiln_container_field_find(txn, table->container, provisional,
+                                                            field_out, NULL) == KILN_OK) {
+        if (kiln_field_rename(txn, *field_out, name) == KILN_OK)
+            return KILN_OK;
     }
     return sql_kiln(table->sql,
                     kiln_container_field_define(txn, table->container, name, KILN_ANY,
@@ -437,7 +502,7 @@ index_mirror(struct mirror *mirror, const struct sql_key *key, const char *text)
         SQL_TRY(computed_define(mirror, NULL, &part->field));
     }
     options.part_count = mirror->count;
-    rc = index_define(table, &options, text, mirror->build);
+    rc = index_define(mirror, &options, text);
 out:
     return rc;
 }
@@ -554,86 +619,25 @@ sql_index_create(struct sql_table *table, const char *name, const char *text,
     SQL_TRY(sql_table_load(table));
     SQL_TRY(key_read(table, name, text, &arena, &key, &text));
     SQL_TRY(index_mirror(&mirror, key, text));
-    if (build->begins)
-        goto out;
     mirror.foreign |= table->declaration == NULL || names_hidden_column(table, text);
     if (mirror.foreign && mirror.expressions)
         SQL_TRY(sql_fail(sql, KILN_INVALID,
                          "an index with an expression cannot have nested fields or word keys"));
-    SQL_TRY(mirror.foreign ? sql_object_delete(sql, SQL_INDEX, name)
-                           : sql_object_put(sql, (struct sql_object){.type = SQL_INDEX,
-                                                                     .name = name,
-                                                                     .table = table->name,
-                                                                     .text = text}));
-    if (mirror.computes) {
+    struct sql_object object = {
+        .type = SQL_INDEX, .name = name, .table = table->name, .text = text};
+
+    if (build->begins) {
+        object.name = build->provisional.name;
+        rc = mirror.computes ? sql_object_put(sql, object) : KILN_OK;
+        goto out;
+    }
+    SQL_TRY(mirror.foreign ? sql_object_delete(sql, SQL_INDEX, name) : sql_object_put(sql, object));
+    if (mirror.computes && !mirror.is_adopted) {
         SQL_TRY(sql_sync(sql, NULL));
-        rc = sql_keys_rewrite(sql_table_of_container(sql, container), false);
+        rc = sql_keys_rewrite(sql_table_of_container(sql, container), false, NULL);
     }
 out:
     sql_arena_free(&arena);
-    return rc;
-}
-
-static int
-is_stopped(void *sql, uint64_t done, uint64_t total)
-{
-    return sql_poll(sql, done, total) != KILN_OK;
-}
-
-/* The second run reports a failed build, and builds an index that has been dropped meanwhile. */
-static kiln_status
-provisional_await(kiln_sql *sql, kiln_index index)
-{
-    const kiln_status rc = kiln_index_wait(sql->db, index, UINT32_MAX, is_stopped, sql);
-
-    switch (rc) {
-    case KILN_EXISTS:
-    case KILN_CONSTRAINT:
-    case KILN_TOOBIG:
-    case KILN_NOTFOUND: return KILN_OK;
-    default: return sql->status != KILN_OK ? sql->status : sql_kiln(sql, rc);
-    }
-}
-
-static bool
-may_build_apart(kiln_sql *sql, const char *name)
-{
-    if (!sqlite3_get_autocommit(sql->sqlite) || sql->external || sql->cursor_count > 0)
-        return false;
-    if (sql_refresh(sql) != KILN_OK) {
-        sql->status = KILN_OK; /* the statement meets it again */
-        return false;
-    }
-    const struct sql_table *table = sql_table_find(sql, name);
-
-    return table != NULL && kiln_index_wants_background(sql->txn, table->container);
-}
-
-kiln_status
-sql_index_build_run(kiln_sql *sql, const char *table, struct sql_index_build *build,
-                    kiln_status (*run)(void *context), void *context)
-{
-    kiln_status (*const commit)(void *context, kiln_txn *txn) = sql->commit;
-    const bool is_apart = may_build_apart(sql, table);
-    kiln_status rc;
-
-    sql_idle(sql);
-    if (!is_apart)
-        return sql_atomically(sql, run, context);
-    kiln_provisional_hold(&build->provisional);
-    build->begins = true;
-    sql->commit = NULL; /* a request id belongs to the second commit */
-    rc = sql_atomically(sql, run, context);
-    sql->commit = commit;
-    build->begins = false;
-    sql_idle(sql);
-    if (build->is_declined)
-        rc = sql->status = KILN_OK;
-    else if (rc == KILN_OK && build->index != 0)
-        rc = provisional_await(sql, build->index);
-    if (rc == KILN_OK)
-        rc = sql_atomically(sql, run, context);
-    kiln_provisional_release(sql->db, &build->provisional);
     return rc;
 }
 

@@ -92,7 +92,7 @@ keys_compute(void *context)
         SQL_TRY(sql_table_load(table));
         request->has_work |= has_computed_key(table);
         if (request->writes && has_computed_key(table))
-            SQL_TRY(sql_keys_rewrite(table, true));
+            SQL_TRY(sql_keys_rewrite(table, true, NULL));
         SQL_TRY(table_mark(request, table));
     }
     for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */

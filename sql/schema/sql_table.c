@@ -514,7 +514,7 @@ sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
         SQL_TRY(sql_members_resolve(table));
     table->inferred &= survey == NULL;
     if (table->declaration != NULL) {
-        SQL_TRY(sql_indexes_visit(sql, table, sql_index_columns_add, table));
+        SQL_TRY(sql_index_columns_add(table));
         SQL_TRY(sql_paths_add(table));
     }
     if (table->exact_rowid && table->key_column >= 0 && !sql_rowid_is_key(table))

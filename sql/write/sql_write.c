@@ -764,8 +764,8 @@ out:
     return rc;
 }
 
-kiln_status
-sql_records_rewrite(struct sql_table *table, int added, bool checks)
+static kiln_status
+slice_rewrite(struct sql_table *table, int added, bool checks, struct sql_id_slice *slice)
 {
     kiln_sql *sql = table->sql;
     struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE};
@@ -783,9 +783,14 @@ sql_records_rewrite(struct sql_table *table, int added, bool checks)
     SQL_TRY(sql_row_enter(&row));
     SQL_TRY(sql_record_take(sql, &row.record));
     SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &count));
-    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, slice->first_id, &cursor));
+    slice->is_last = true;
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &row.old_id, row.record)) == KILN_OK;
          n++) {
+        if (n > slice->count_max) {
+            *slice = (struct sql_id_slice){.first_id = row.old_id, .count_max = slice->count_max};
+            break;
+        }
         if (n % POLL_RECORDS == 0)
             SQL_TRY(sql_poll(sql, n, count));
         SQL_TRY(record_rewrite(&row, column, checks || column != NULL));
@@ -810,8 +815,15 @@ out:
 }
 
 kiln_status
-sql_keys_rewrite(struct sql_table *table, bool columns_may_change)
+sql_records_rewrite(struct sql_table *table, int added, bool checks)
 {
+    return slice_rewrite(table, added, checks, &(struct sql_id_slice){.count_max = UINT64_MAX});
+}
+
+kiln_status
+sql_keys_rewrite(struct sql_table *table, bool columns_may_change, struct sql_id_slice *slice)
+{
+    struct sql_id_slice all = {.count_max = UINT64_MAX};
     kiln_sql *sql = table->sql;
     bool is_visible = false;
 
@@ -819,7 +831,7 @@ sql_keys_rewrite(struct sql_table *table, bool columns_may_change)
         is_visible |= !table->columns[i].hidden && table->columns[i].expression != NULL;
     kiln_status rc = sql_kiln(sql, kiln_txn_reindexes(sql->txn, !is_visible));
     if (rc == KILN_OK)
-        rc = sql_records_rewrite(table, -1, false);
+        rc = slice_rewrite(table, -1, false, slice != NULL ? slice : &all);
     if (sql->txn != NULL) /* an error may have ended it */
         (void)kiln_txn_reindexes(sql->txn, false);
     return rc;

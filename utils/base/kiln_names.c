@@ -27,10 +27,32 @@ field_note(void *context, const kiln_field_info *info)
     return note(context, info->field);
 }
 
+struct index_listing {
+    kiln_txn *txn;
+    struct ftk_buffer *numbers;
+};
+
+static bool
+has_provisional_field(kiln_txn *txn, const kiln_index_info *info)
+{
+    char name[KILN_NAME_MAX + 1];
+
+    for (uint32_t i = 0; i < info->part_count; i++)
+        if (kiln_field_name(txn, info->parts[i].field, name, sizeof(name)) == KILN_OK &&
+            kiln_field_is_provisional(name))
+            return true;
+    return false;
+}
+
+/* A copy needs a provisional index only in order to drop its fields with it. */
 static int
 index_note(void *context, const kiln_index_info *info)
 {
-    return kiln_index_is_provisional(info->name) ? 0 : note(context, info->index);
+    const struct index_listing *listing = context;
+
+    if (kiln_index_is_provisional(info->name) && !has_provisional_field(listing->txn, info))
+        return 0;
+    return note(listing->numbers, info->index);
 }
 
 ftk_status
@@ -42,7 +64,7 @@ utils_numbers_take(kiln_txn *txn, struct utils_numbers *numbers)
     FTK_TRY(ftk_buffer_status(&numbers->containers));
     FTK_TRY(kiln_field_each(txn, field_note, &numbers->fields));
     FTK_TRY(ftk_buffer_status(&numbers->fields));
-    FTK_TRY(kiln_index_each(txn, index_note, &numbers->indexes));
+    FTK_TRY(kiln_index_each(txn, index_note, &(struct index_listing){txn, &numbers->indexes}));
     FTK_TRY(ftk_buffer_status(&numbers->indexes));
 out:
     return rc;

@@ -117,10 +117,80 @@ class Replicas(Helpers, OneNode):
         self.assertRaises(sqlite3.IntegrityError, db.execute, "CREATE UNIQUE INDEX j ON t(twice)")
         self.assert_settles(["i"])
 
-    def test_an_expression_and_a_transaction_build_at_once(self):
-        self.connect().executescript("CREATE INDEX i ON t(n + 1); CREATE INDEX IF NOT EXISTS i ON "
-                                     "t(n); BEGIN; CREATE INDEX j ON t(n); ROLLBACK")
+    def fields(self):
+        return self.kiln("list", self.url)
+
+    def test_writers_continue_while_keys_are_computed(self):
+        db = self.connect()
+        db.executescript("ALTER TABLE t ADD doc JSON; UPDATE t SET doc = json_object('a', n)")
+        for create, key in (("INDEX i ON t(n - 1)", "n - 1"),
+                            ("UNIQUE INDEX i ON t(twice, abs(n))", "abs(n)"),
+                            ("UNIQUE INDEX i ON t(n) WHERE twice > 5", "n"),
+                            ('INDEX i ON t("doc.a")', '"doc.a"')):
+            where = f"{key} IS NOT NULL AND twice > 5"
+            query = f"SELECT count(*), sum({key}) FROM t WHERE {key} > -99999999 AND {where}"
+            writer, future = self.lock_during(lambda: db.execute("CREATE " + create))
+            self.assertEqual(self.indexes(), [])
+            writer.execute("UPDATE t SET n = n - 100000, doc = json_object('a', n) WHERE id = 9")
+            writer.execute("COMMIT")
+            expected = writer.execute(query).fetchall()
+            while not future.done():  # no query reads the keys that are still missing
+                self.assertEqual(writer.execute(query).fetchall(), expected, create)
+            future.result()
+            self.assertEqual(db.execute(query).fetchall(), expected, create)
+            self.assertEqual(expected[0][0], ROWS - 8)
+            self.assertNotIn(PROVISIONAL, self.fields())
+            self.assertIn("ok", self.kiln("check", self.url))
+            db.execute("DROP INDEX i")
+
+    def test_a_failed_expression_leaves_nothing(self):
+        db = self.connect()
+        before = self.fields()
+        for create, error, words in (
+                ("UNIQUE INDEX i ON t(twice + 0)", sqlite3.IntegrityError, "UNIQUE.*'i'"),
+                ("UNIQUE INDEX i ON t(twice) WHERE id > 0", sqlite3.IntegrityError, "UNIQUE"),
+                ("INDEX i ON t(json(iif(id = 20000, '{', 1)))", sqlite3.Error, "malformed")):
+            self.assertRaisesRegex(error, words, db.execute, "CREATE " + create)
+            self.assert_settles([])
+            self.assertEqual(self.fields(), before)
+            self.assertIn("ok", self.kiln("check", self.url))
+
+    def test_a_change_of_the_table_restarts_the_build(self):
+        db = self.connect()
+        writer, future = self.lock_during(lambda: db.execute("CREATE INDEX i ON t(n - 1)"))
+        writer.execute("ALTER TABLE t RENAME twice TO again")
+        writer.execute("COMMIT")
+        future.result()
         self.assert_settles(["i"])
+        self.assertEqual(db.execute("SELECT id FROM t WHERE n - 1 = -8").fetchall(), [(7,)])
+
+    def test_a_transaction_leaves_the_build_to_the_background(self):
+        db = self.connect()
+        db.executescript("BEGIN; CREATE INDEX j ON t(n); ROLLBACK")
+        for create in "i ON t(n)", "j ON t(n) WHERE twice > 5":
+            db.executescript("BEGIN; CREATE INDEX " + create)
+            self.assertEqual(db.execute("SELECT id FROM t WHERE n = -7 AND twice > 5").fetchall(),
+                             [(7,)])
+            self.assertIn("SCAN", str(db.execute("EXPLAIN QUERY PLAN SELECT id FROM t WHERE "
+                                                 "n = -7 AND twice > 5").fetchall()))
+            db.execute("COMMIT")
+            self.assert_settles([create[0]])
+            db.execute("DROP INDEX " + create[0])
+
+    def test_a_copy_lacks_the_computed_keys(self):
+        db = self.connect()
+        writer, future = self.lock_during(lambda: db.execute("CREATE INDEX i ON t(n - 1)"))
+        with open("shop.export", "wb") as export:
+            subprocess.run([PROGRAMS + "kiln", "export", self.url], stdout=export, check=True)
+        writer.execute("ROLLBACK")
+        future.result()
+        self.url = "copy.db"
+        self.kiln("import", self.url, "shop.export")
+        self.client = self.enterContext(kiln.connect(self.url))
+        self.client.sql("INSERT INTO t(n) VALUES (1)")
+        self.assert_settles([])
+        self.assertNotIn(PROVISIONAL, self.fields())
+        self.assertIn("ok", self.kiln("check", self.url))
 
     def test_a_copy_lacks_the_provisional_index(self):
         db = self.connect()

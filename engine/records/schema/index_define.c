@@ -229,12 +229,21 @@ out:
 
 /* ---- restrict -------------------------------------------------------------------------------- */
 
+static bool
+restricts_in_background(kiln_txn *txn, const struct dict_index *index)
+{
+    if (kiln_index_is_provisional(index->name))
+        return true;
+    return (index->flags & KILN_UNIQUE) == 0 && !dict_index_is_usable(index) &&
+           kiln_index_wants_background(txn, index->container);
+}
+
 static ftk_status
 restriction_make(kiln_txn *txn, void *context)
 {
     const struct definition *wanted = context;
     struct records_txn *state = wanted->state;
-    const bool in_background = kiln_index_is_provisional(wanted->model->name);
+    const bool in_background = restricts_in_background(txn, wanted->model);
     const struct dict_index *index;
     ftk_status rc;
 
