@@ -225,4 +225,8 @@ const char *sql_file_pragma_query(const char *name);
 kiln_status sql_pages_fill(struct sql_scan *scan);
 kiln_status sql_findings_fill(struct sql_scan *scan);
 
+/* The CREATE VIEW that a session compiles for a stored view, from sqlite3_malloc.  It means the
+ * same in both dialects, and returns the stored keys of indexed expressions. */
+kiln_status sql_view_text(kiln_sql *sql, const struct sql_object *view, char **text_out);
+
 #endif

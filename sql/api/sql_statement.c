@@ -2,6 +2,7 @@
 /* sql/api/sql_statement.c -- the public calls on a statement. */
 #include "internal/kiln_sql_frontend.h"
 #include "sql/api/sql_state.h"
+#include "sql/parse/sql_flatten.h"
 #include "sql/parse/sql_index_use.h"
 #include "sql/schema/sql_named.h"
 #include "sql/sql_pooled.h"
@@ -33,6 +34,7 @@ struct kiln_sql_statement {
     char **names;              /* of the parameters, if `write` has several parts */
     struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
+    char *flat; /* the query without its views (sql_flatten.h), or NULL */
     enum kind kind;
     enum state state;
     bool is_query, changes_rows, bound, keeps_instants;
@@ -130,6 +132,44 @@ mode_translate(const kiln_sql *sql, char *text)
                mode.size);
 }
 
+/* The flat text only adds speed, so any failure leaves the statement as it is. */
+static void
+flat_compile(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    char *flat = sql_flatten(sql, statement->text);
+    sqlite3_stmt *compiled = NULL;
+
+    if (flat == NULL)
+        return;
+    const bool is_alike =
+        sql_prepare_outermost(sql, flat, &compiled) == KILN_OK &&
+        sqlite3_bind_parameter_count(compiled) == (int)statement->parameter_count &&
+        sqlite3_column_count(compiled) == sqlite3_column_count(statement->compiled);
+
+    sql->status = KILN_OK;
+    sql->reported = false;
+    if (!is_alike) {
+        sqlite3_finalize(compiled);
+        sqlite3_free(flat);
+        return;
+    }
+    if (statement->original == NULL)
+        statement->original = statement->compiled;
+    else
+        sqlite3_finalize(statement->compiled);
+    statement->compiled = compiled;
+    statement->flat = flat;
+}
+
+static struct sql_direct *
+direct_new(const kiln_sql_statement *statement)
+{
+    const char *text = statement->flat != NULL ? statement->flat : statement->text;
+
+    return sql_direct_new(statement->sql, text, statement->compiled);
+}
+
 static kiln_status
 text_compile(kiln_sql_statement *statement)
 {
@@ -144,6 +184,7 @@ text_compile(kiln_sql_statement *statement)
         const char *compiled = sqlite3_sql(statement->compiled);
         if (compiled != NULL && strcmp(compiled, statement->text) != 0)
             (void)sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->original, NULL);
+        flat_compile(statement);
         goto out;
     }
     SQL_TRY(sql_write_compile(sql, statement->text, &write));
@@ -197,7 +238,9 @@ compiled_drop(kiln_sql_statement *statement)
         return;
     sqlite3_finalize(statement->compiled);
     sqlite3_finalize(statement->original);
+    sqlite3_free(statement->flat);
     statement->compiled = statement->original = NULL;
+    statement->flat = NULL;
 }
 
 /* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
@@ -239,8 +282,10 @@ statement_compile(kiln_sql_statement *statement)
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
     SQL_TRY(rc);
-    if (statement->names == NULL && ((statement->write != NULL && statement->write->is_split) ||
-                                     sql_has_hints(statement->compiled)))
+    const bool is_split = statement->write != NULL && statement->write->is_split;
+    const bool is_numbered = statement->flat != NULL || sql_has_hints(statement->compiled);
+
+    if (statement->names == NULL && (is_split || is_numbered))
         SQL_TRY(names_keep(statement));
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
@@ -258,7 +303,7 @@ statement_compile(kiln_sql_statement *statement)
         sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
     sql->has_attached |= sql_token_is(first, "ATTACH");
     sql->has_native_names |= sql->has_attached;
-    statement->direct = sql_direct_new(sql, statement->text, statement->compiled);
+    statement->direct = direct_new(statement);
 out:
     sql->naming = outer;
     sql_tree_forget(sql);
@@ -363,6 +408,7 @@ kiln_sql_finalize(kiln_sql_statement *statement)
     sql_arena_free(&statement->parameters);
     sql_arena_free(&statement->batch);
     sqlite3_free(statement->values);
+    sqlite3_free(statement->flat);
     sqlite3_free(statement->text);
     sqlite3_free(statement);
 }
@@ -411,6 +457,8 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
     if (index >= kiln_sql_column_count(statement))
         return NULL;
     const char *name = sqlite3_column_name(result_of(statement), (int)index);
+    if (statement->flat != NULL)
+        return sqlite3_column_name(statement->original, (int)index);
     bool corrected =
         statement->original != NULL && name != NULL && strpbrk(name, " (=<>") != NULL &&
         sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
@@ -465,18 +513,21 @@ statement_recompile(kiln_sql_statement *statement)
     kiln_sql_statement before = *statement;
 
     statement->original = NULL;
+    statement->flat = NULL;
     statement->direct = NULL;
     kiln_status rc = statement_compile(statement);
     if (rc != KILN_OK && statement->write == before.write) {
         if (before.write == NULL && statement->compiled != before.compiled)
             sqlite3_finalize(statement->compiled);
         sqlite3_finalize(statement->original);
+        sqlite3_free(statement->flat);
         *statement = before;
         return rc;
     }
     if (before.write == NULL)
         sqlite3_finalize(before.compiled);
     sqlite3_finalize(before.original);
+    sqlite3_free(before.flat);
     sql_direct_free(before.direct);
     return rc;
 }
@@ -540,6 +591,16 @@ arguments_bind(const kiln_sql_statement *statement)
     for (uint32_t i = 0; i < statement->parameter_count && code == SQLITE_OK; i++)
         code = sql_bind(statement->compiled, (int)i + 1, &statement->arguments[i], SQLITE_STATIC);
     return sql_sqlite(statement->sql, statement->sql->sqlite, code);
+}
+
+static bool
+is_outdated(const kiln_sql_statement *statement)
+{
+    const kiln_sql *sql = statement->sql;
+
+    if (statement->flat != NULL && sql->has_native_names)
+        return true; /* a temporary table may hide one of its views now */
+    return statement->generation != sql->generation || statement->outgrowths != sql->outgrowths;
 }
 
 /* SQLite would compile the corrected text again, but the corrections depend on the schema and on
@@ -614,8 +675,7 @@ run_begin(kiln_sql_statement *statement)
         sql_statements_expire(sql);
         sql->outgrowths++;
     }
-    if (statement->is_query &&
-        (statement->generation != sql->generation || statement->outgrowths != sql->outgrowths))
+    if (statement->is_query && is_outdated(statement))
         SQL_TRY(query_renew(statement));
     bool commits =
         statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");
@@ -765,7 +825,7 @@ direct_renew(kiln_sql_statement *statement)
     if (statement->direct == NULL || !sql_direct_is_stale(statement->direct))
         return;
     sql_direct_free(statement->direct);
-    statement->direct = sql_direct_new(statement->sql, statement->text, statement->compiled);
+    statement->direct = direct_new(statement);
 }
 
 static kiln_status

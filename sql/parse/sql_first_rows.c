@@ -118,7 +118,7 @@ is_lookup(const struct sql_sources *sources, const struct sql_node *node)
         sql_sources_resolve(sources, is_left ? on->last : on->first, &other);
 
     return key != NULL && key->in_index && from != NULL && other < source &&
-           from->type == key->type && from->collation == NULL && key->collation == NULL;
+           sql_sources_compare_alike(other, from, source, key);
 }
 
 /* May a condition on another table leave so few rows that the join should begin there? */

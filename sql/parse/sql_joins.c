@@ -131,7 +131,7 @@ in_replace(const struct sql_sources *sources, const struct sql_node *where,
     const struct sql_column *c = sql_sources_resolve(sources, select->first->first->first, &inner);
 
     if (!is_plain(x) || !is_plain(c) || inner->node != from->first || !c->in_index ||
-        x->type != c->type || x->affinity != c->affinity ||
+        !sql_sources_compare_alike(outer, x, inner, c) ||
         !((in->negated && !outnumbers(outer->table, inner->table)) ||
           is_searched(sources, where, outer)))
         return;

@@ -251,8 +251,10 @@ with_add(struct sql_parser *parser, struct sql_node *parent)
         if (parser->at.text[0] == '(')
             sql_parser_add(parser, common, names_read(parser, TREE_NAMES));
         sql_parser_expect(parser, "AS");
-        (void)sql_parser_take(parser, "NOT");
-        (void)sql_parser_take(parser, "MATERIALIZED");
+        const bool is_negated = sql_parser_take(parser, "NOT");
+
+        if (sql_parser_take(parser, "MATERIALIZED") && !is_negated)
+            common->op = TREE_MATERIALIZED;
         sql_parser_add(parser, common, sql_parse_subquery(parser));
         sql_parser_add(parser, with, sql_parser_end(parser, common));
     } while (sql_parser_take(parser, ","));

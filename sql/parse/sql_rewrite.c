@@ -23,8 +23,6 @@
 #include "sql/parse/sql_varying.h"
 #include "sql/schema/sql_partial.h"
 
-enum { TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
-
 /* ---- the tables of a statement --------------------------------------------------------------- */
 
 static bool
@@ -196,7 +194,7 @@ prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **state
         SQL_TRY(correct(sql, sql_master_redirect, text, &first));
     }
     SQL_TRY(correct(sql, sql_rowids_correct, text, &first));
-    bool is_short = strnlen(text, TUNED_BYTES_MAX) < TUNED_BYTES_MAX;
+    bool is_short = strnlen(text, SQL_TUNED_BYTES_MAX) < SQL_TUNED_BYTES_MAX;
     if (is_short)
         SQL_TRY(correct(sql, sql_stars_drop, text, &first));
     text = first != NULL ? first : text;

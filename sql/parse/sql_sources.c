@@ -3,6 +3,7 @@
 #include "sql/parse/sql_sources.h"
 
 #include "sql/api/sql_allowed.h"
+#include "sql/sql_read_internal.h"
 
 #include <stdlib.h>
 
@@ -193,4 +194,25 @@ sql_sources_resolve(const struct sql_sources *sources, const struct sql_node *va
             break;
     }
     return found;
+}
+
+bool
+sql_source_is_numeric(const struct sql_source *source, const struct sql_column *column)
+{
+    const kiln_type type = sql_type_of(source->table, (int)(column - source->table->columns));
+
+    if (column->collation != NULL || sql_column_is_json(column))
+        return false;
+    return type == KILN_INT || type == SQL_NUMERIC;
+}
+
+bool
+sql_sources_compare_alike(const struct sql_source *a, const struct sql_column *of_a,
+                          const struct sql_source *b, const struct sql_column *of_b)
+{
+    if (of_a->collation != NULL || of_b->collation != NULL)
+        return false;
+    if (sql_source_is_numeric(a, of_a) && sql_source_is_numeric(b, of_b))
+        return true;
+    return of_a->type == of_b->type && of_a->affinity == of_b->affinity;
 }

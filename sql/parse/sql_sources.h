@@ -43,6 +43,11 @@ bool sql_source_is_own(kiln_sql *sql, const struct sql_source *source);
 kiln_status sql_source_schema_check(kiln_sql *sql, const struct sql_source *source);
 /* Does the qualifier of a column name the source?  One of size 0 names any. */
 bool sql_source_is_named(const struct sql_source *source, struct sql_token qualifier);
+/* Does the column of a source have numeric affinity, and no collation? */
+bool sql_source_is_numeric(const struct sql_source *source, const struct sql_column *column);
+/* Does an equality between these columns convert neither, so that an index of either serves it? */
+bool sql_sources_compare_alike(const struct sql_source *a, const struct sql_column *of_a,
+                               const struct sql_source *b, const struct sql_column *of_b);
 /* The column of a loaded table of kiln that a value is.  NULL if it may be anything else. */
 const struct sql_column *sql_sources_resolve(const struct sql_sources *sources,
                                              const struct sql_node *value,

@@ -12,6 +12,7 @@
 #include "sql/sql_common.h"
 
 enum { SQL_NESTING_MAX = 1000 }; /* of parentheses, CASE and prefixes; SQLite has the same limit */
+enum { SQL_TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
 
 /* SQLite refuses INDEXED BY for a virtual table.  It gets this instead, with the index and the end of
  * the comment. */
@@ -84,6 +85,7 @@ enum sql_kind {
 
 enum { TREE_LEFT = 1, TREE_RIGHT = 2, TREE_NATURAL = 4 }; /* a FULL JOIN has the first two */
 enum { TREE_MERGES = 1 }; /* a SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT */
+enum { TREE_MATERIALIZED = 1 }; /* of a COMMON */
 enum { TREE_DESCENDING = 1, TREE_NULLS_FIRST = 2, TREE_NULLS_LAST = 4 };
 
 struct sql_node {

@@ -4,7 +4,7 @@
  *
  * - SQLite asks for all columns in EXISTS (SELECT * ...), though it reads none.  The * becomes 1.
  * - SQLite offers a virtual table no equality that only follows from others, so some join orders
- *   cannot use an index.  Those between integer columns are added.
+ *   cannot use an index.  Those between numeric columns are added.
  * - SQLite offers no order for min().  So a query whose only aggregate is the minimum of an indexed
  *   column reads a subquery with the first row in that order.
  * - An ORDER BY with a LIMIT gets those of sql_first_rows.c.
@@ -43,7 +43,7 @@ sql_stars_drop(kiln_sql *sql, const char *text, char **text_out)
 
 /* ---- equalities that follow from others ------------------------------------------------------ */
 
-/* The integer columns in the equalities of one WHERE. */
+/* The numeric columns in the equalities of one WHERE. */
 struct equals {
     struct equal {
         const struct sql_source *source;
@@ -62,7 +62,7 @@ equal_add(const struct sql_sources *sources, const struct sql_node *value, struc
     uint32_t number = 0;
 
     found.column = sql_sources_resolve(sources, value, &found.source);
-    if (found.column == NULL || found.column->type != KILN_INT || sql_column_is_json(found.column))
+    if (found.column == NULL || !sql_source_is_numeric(found.source, found.column))
         return -1;
     while (number < equals->count && (equals->items[number].source != found.source ||
                                       equals->items[number].column != found.column))
@@ -162,7 +162,8 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
     const struct sql_node *results = select->first, *from = results->next, *query = select->parent;
     const struct sql_source *source;
 
-    if (from == NULL || from->kind != TREE_FROM || from->count != 1 || query->count != 1 ||
+    if (from == NULL || from->kind != TREE_FROM || from->count != 1 || query->last != select ||
+        sql_query_select(query) != select ||
         (from->next != NULL && (from->next->kind != TREE_WHERE || from->next->next != NULL)))
         return;
     const struct sql_node *value = minimum_find(sources->sql, results), *where = from->next;
@@ -171,8 +172,8 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
 
     if (column == NULL || source->node != from->first || !names_only(sources, select, source) ||
         !(column->in_index || column - source->table->columns == source->table->key_column) ||
-        (query->parent->kind == TREE_SCRIPT && where == NULL && results->count == 1 &&
-         results->first->first == value->parent))
+        (query->parent->kind == TREE_SCRIPT && query->count == 1 && where == NULL &&
+         results->count == 1 && results->first->first == value->parent))
         return;
     if (sql_token_names(value->name, "true") || sql_token_names(value->name, "false") ||
         !calls_are_built_in(sources->sql, results)) /* a subquery renames those two columns */

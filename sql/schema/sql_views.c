@@ -180,6 +180,24 @@ out:
     return rc;
 }
 
+kiln_status
+sql_view_text(kiln_sql *sql, const struct sql_object *view, char **text_out)
+{
+    char *requoted = NULL;
+    kiln_status rc;
+
+    *text_out = NULL;
+    SQL_TRY(sql_quotes_correct(sql, view, &requoted));
+    const char *text = requoted != NULL ? requoted : view->text;
+
+    SQL_TRY(sql_index_view_correct(sql, text, text_out));
+    if (*text_out == NULL)
+        rc = sql_copy(sql, text, text_out);
+out:
+    sqlite3_free(requoted);
+    return rc;
+}
+
 /* A view that this connection cannot have is left out, so a statement that needs it fails. */
 static kiln_status
 view_create(kiln_sql *sql, const struct sql_object *view)
@@ -190,18 +208,14 @@ view_create(kiln_sql *sql, const struct sql_object *view)
         (!sql->owns_sqlite && sql_stored_text_check(sql, view->text) != KILN_OK))
         return KILN_INVALID;
     sqlite3_stmt *statement = NULL;
-    char *requoted = NULL, *keyed = NULL;
-    kiln_status rc = sql_quotes_correct(sql, view, &requoted);
-    const char *text = requoted != NULL ? requoted : view->text;
-    if (rc == KILN_OK)
-        rc = sql_index_view_correct(sql, text, &keyed);
+    char *text = NULL;
+    kiln_status rc = sql_view_text(sql, view, &text);
     if (rc == KILN_OK)
         rc = sql_prepare_owned(sql,
                                sqlite3_mprintf("CREATE %sVIEW %s", sql->owns_sqlite ? "" : "TEMP ",
-                                               (keyed != NULL ? keyed : text) + strlen(start)),
+                                               text + strlen(start)),
                                &statement);
-    sqlite3_free(requoted);
-    sqlite3_free(keyed);
+    sqlite3_free(text);
     if (rc == KILN_OK)
         rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(statement));
     sqlite3_finalize(statement);

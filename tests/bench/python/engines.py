@@ -20,13 +20,14 @@ sys.path.insert(0, str(ROOT / "bindings" / "python"))
 sys.dont_write_bytecode = True
 
 
-def connect(engine: str, directory: str, **options: Any) -> Any:
+def connect(engine: str, directory: str, sqlite_defaults: bool = False, **options: Any) -> Any:
     """Connect through the DB-API.  Both engines sync each commit, and have the same cache size."""
     path = os.path.join(directory, engine)
     if engine == "kiln":
         import kiln.dbapi
+        import kiln.sqlite3
         kiln.cache_limit(CACHE_BYTES)
-        return kiln.dbapi.connect(path, **options)
+        return (kiln.sqlite3 if sqlite_defaults else kiln.dbapi).connect(path, **options)
     connection = sqlite3.connect(path, **options)
     connection.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
                              f"PRAGMA cache_size = -{CACHE_BYTES // 1024}")

@@ -4,6 +4,7 @@
 import argparse
 import fnmatch
 import random
+import re
 import sqlite3
 import statistics
 import tempfile
@@ -14,6 +15,10 @@ from engines import ENGINES, ROOT, connect, in_turns, versions
 
 SMALL_ROWS = 20
 RUNS_MAX = 2000
+SPELLINGS = ("plain", "view", "subquery", "with")
+# A table after FROM or JOIN, and its alias unless that is a keyword.
+SOURCE = re.compile(r'\b(FROM|JOIN) "?(\w+)"?(?!\(|\w)( (?:AS )?(?!WHERE|ON|ORDER|GROUP|LIMIT|LEFT|'
+                    r'INNER|CROSS|JOIN|UNION|EXCEPT|INTERSECT|USING|WINDOW)"?\w+"?)?')
 
 
 class Shape(NamedTuple):
@@ -41,12 +46,44 @@ def shapes_read() -> list[Shape]:
     return shapes
 
 
+def tables_of(lines: list[Shape]) -> list[str]:
+    return [line.text.split()[2].partition("(")[0] for line in lines
+            if line.text.startswith("CREATE TABLE") and line.name == "table"]
+
+
+def respell(shape: Shape, spelling: str, tables: list[str]) -> Shape:
+    """The query reads each of its tables through a view, a subquery or a table of WITH."""
+    commons: list[str] = []
+
+    def source(match: re.Match[str]) -> str:
+        keyword, table, alias = match.groups()
+        if table not in tables:
+            return match[0]
+        name = f"all_{table}"
+        if spelling == "subquery":
+            name = f"(SELECT * FROM {table})"
+        elif spelling == "with":
+            name = f"common{len(commons)}"
+            commons.append(f"{name} AS (SELECT * FROM {table})")
+        return f"{keyword} {name}{alias or ' ' + table}"
+
+    if spelling == "plain":
+        return shape
+    text = SOURCE.sub(source, shape.text)
+    if commons:
+        head = re.match("WITH (RECURSIVE )?", text)
+        rest = ", " + text[head.end():] if head else " " + text
+        text = (head[0] if head else "WITH ") + ", ".join(commons) + rest
+    return shape._replace(text=text)
+
+
 class Sides:
     """The same tables in both engines."""
 
-    def __init__(self, directory: str) -> None:
-        self.connections = {engine: connect(engine, directory, isolation_level=None,
-                                            cached_statements=256) for engine in ENGINES}
+    def __init__(self, directory: str, sqlite_defaults: bool) -> None:
+        self.connections = {engine: connect(engine, directory, sqlite_defaults,
+                                            isolation_level=None, cached_statements=256)
+                            for engine in ENGINES}
         self.calculator = sqlite3.connect(":memory:")
         self.random = random.Random(1)
         self.rows = 0
@@ -103,19 +140,27 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=50000, help="of the largest tables")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=0.02, help="of one round of one shape")
+    parser.add_argument("--sqlite-defaults", action="store_true", help="use kiln.sqlite3")
+    parser.add_argument("--spelling", choices=SPELLINGS, default="plain",
+                        help="how queries name their tables; all but plain omit the writes")
     options = parser.parse_args()
     lines = shapes_read()
     shapes = [shape for shape in lines if shape.name not in ("table", "rows")
               and any(fnmatch.fnmatch(shape.name, pattern) for pattern in options.shapes)]
+    if options.spelling != "plain":
+        shapes = [respell(shape, options.spelling, tables_of(lines)) for shape in shapes
+                  if not shape.writes]
     if not shapes or options.rounds < 1 or options.rows <= SMALL_ROWS:
         parser.error(f"it needs a shape of shapes.txt, a round, and more than {SMALL_ROWS} rows")
     print(f"{versions()}; microseconds of CPU time for each statement; {options.rows} rows")
     print(f"{'':24}{'kiln':>12}{'sqlite3':>12}{'ratio':>9}")
     with tempfile.TemporaryDirectory() as directory:
-        sides = Sides(directory)
+        sides = Sides(directory, options.sqlite_defaults)
         for shape in lines:
             if shape.name == "table":
                 sides.execute(shape.text)
+        for table in tables_of(lines) if options.spelling == "view" else []:
+            sides.execute(f"CREATE VIEW all_{table} AS SELECT * FROM {table}")
         sides.grow(lines, SMALL_ROWS)
         for shape in shapes:
             if not shape.writes:

@@ -707,11 +707,13 @@ shapes_run(struct shape *shapes, uint32_t count, uint32_t old_rows, uint32_t row
 }
 
 static void
-costs_are_near_those_of_native_tables(void)
+costs_compare(const char *dialect)
 {
     kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY};
     kiln_sql_options sql_options = {.size = sizeof(sql_options)};
     static struct shape shapes[SHAPES_MAX];
+
+    memset(shapes, 0, sizeof(shapes));
     const uint32_t count = shapes_read(shapes);
     kiln_db *db;
 
@@ -719,6 +721,7 @@ costs_are_near_those_of_native_tables(void)
     ftk_random_seed(&generator, 1);
     REQUIRE_OK(kiln_open(NULL, &options, &db));
     REQUIRE_OK(kiln_sql_open(db, &sql_options, &sql));
+    REQUIRE_OK(kiln_sql_exec(sql, dialect));
     REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
     shapes_run(shapes, count, 0, SMALL_ROWS);
     shapes_run(shapes, count, SMALL_ROWS, LARGE_ROWS);
@@ -729,6 +732,13 @@ costs_are_near_those_of_native_tables(void)
     kiln_sql_close(sql);
     sqlite3_close(native);
     CHECK_EQ(kiln_close(db), KILN_OK);
+}
+
+static void
+costs_are_near_those_of_native_tables(void)
+{
+    costs_compare("PRAGMA sqlite_defaults = OFF");
+    costs_compare("PRAGMA sqlite_defaults = ON");
 }
 
 TEST_MAIN("sql_differential", TEST(results_are_those_of_native_tables),
