@@ -3,7 +3,7 @@
 #include "accelerator.h"
 
 /* Increase it, here and in kiln/_accelerate.py, when either side needs a change in the other. */
-#define INTERFACE_VERSION 7
+#define INTERFACE_VERSION 8
 
 #define NAME_TEXT(name) #name,
 #define FUNCTION_ENTRY(name) {#name, offsetof(struct library, name)},
@@ -150,17 +150,17 @@ accelerator_bind_client(PyObject *module, PyObject *resolve)
     return functions_bind(resolve, entries);
 }
 
+/* Take those of IMPORTS that a dict has. */
 static PyObject *
-accelerator_bind_dbapi(PyObject *module, PyObject *imports)
+accelerator_bind_imports(PyObject *module, PyObject *imports)
 {
     static const char *const texts[] = {IMPORTS(NAME_TEXT)};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < IMPORT_COUNT; i++) {
-        PyObject *value = PyMapping_GetItemString(imports, texts[i]);
-        if (value == NULL)
-            return NULL;
-        reference_set(&state->imports[i], value);
+        PyObject *value = PyDict_GetItemString(imports, texts[i]);
+        if (value != NULL)
+            reference_set(&state->imports[i], Py_NewRef(value));
     }
     return NONE;
 }
@@ -169,10 +169,17 @@ static int
 accelerator_exec(PyObject *module)
 {
     static const char *const texts[] = {NAMES(NAME_TEXT)};
-    static PyType_Spec *const specs[TYPE_COUNT] = {
-        [TYPE_TXN_FIELDS] = &txn_fields_spec, [TYPE_PLACE] = &place_spec,
-        [TYPE_SESSION] = &session_spec,       [TYPE_QUERY] = &query_spec,
-        [TYPE_CURSOR] = &cursor_spec,         [TYPE_EXPORT] = &export_spec};
+    static PyType_Spec *const specs[TYPE_COUNT] = {[TYPE_TXN_FIELDS] = &txn_fields_spec,
+                                                   [TYPE_PLACE] = &place_spec,
+                                                   [TYPE_SESSION] = &session_spec,
+                                                   [TYPE_QUERY] = &query_spec,
+                                                   [TYPE_CURSOR] = &cursor_spec,
+                                                   [TYPE_EXPORT] = &export_spec,
+                                                   [TYPE_ITEMS] = &items_spec};
+    static PyMethodDef *const functions[] = {
+        key_functions,       value_functions,     client_functions, remote_functions,
+        session_functions,   finalizer_functions, encode_functions, decode_functions,
+        container_functions, connection_functions};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < NAME_COUNT; i++) {
@@ -191,14 +198,11 @@ accelerator_exec(PyObject *module)
     state->one = PyLong_FromLong(1);
     state->no_arguments = PyTuple_New(0);
     state->threading = PyImport_ImportModule("threading");
-    if (state->threading == NULL || PyModule_AddFunctions(module, key_functions) != 0 ||
-        PyModule_AddFunctions(module, value_functions) != 0 ||
-        PyModule_AddFunctions(module, client_functions) != 0 ||
-        PyModule_AddFunctions(module, remote_functions) != 0 ||
-        PyModule_AddFunctions(module, session_functions) != 0 ||
-        PyModule_AddFunctions(module, finalizer_functions) != 0 ||
-        PyModule_AddFunctions(module, connection_functions) != 0)
+    if (state->threading == NULL)
         return -1;
+    for (size_t i = 0; i < sizeof(functions) / sizeof(*functions); i++)
+        if (PyModule_AddFunctions(module, functions[i]) != 0)
+            return -1;
     return PyModule_AddIntMacro(module, INTERFACE_VERSION);
 }
 
@@ -239,7 +243,7 @@ static PyMethodDef methods[] = {
     {"bind_engine", accelerator_bind_engine, METH_O, NULL},
     {"bind_sql", accelerator_bind_sql, METH_O, NULL},
     {"bind_client", accelerator_bind_client, METH_O, NULL},
-    {"bind_dbapi", accelerator_bind_dbapi, METH_O, NULL},
+    {"bind_imports", accelerator_bind_imports, METH_O, NULL},
     {NULL, NULL, 0, NULL},
 };
 

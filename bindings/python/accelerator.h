@@ -26,11 +26,14 @@
 
 #include "internal/kiln_arrow.h"
 #include "internal/kiln_client_frontend.h"
+#include "internal/kiln_frontend.h"
 #include "internal/kiln_sql_frontend.h"
 #include "kiln.h"
 #include "kiln_client.h"
 #include "kiln_collections.h"
+#include "kiln_edit.h"
 #include "kiln_runtime.h"
+#include "kiln_schema.h"
 #include "kiln_sql.h"
 
 /* clang-format off */
@@ -38,7 +41,12 @@
     X(kiln_put) X(kiln_get) X(kiln_delete) X(kiln_value_size) X(kiln_txn_begin) X(kiln_txn_id) \
     X(kiln_txn_abort) X(kiln_cursor_first) X(kiln_cursor_last) X(kiln_cursor_next) \
     X(kiln_cursor_prev) X(kiln_cursor_seek) X(kiln_cursor_seek_before) X(kiln_cursor_item) \
-    X(kiln_interrupt_set) X(kiln_error_last) X(kiln_arrow_out_calls)
+    X(kiln_interrupt_set) X(kiln_error_last) X(kiln_arrow_out_calls) X(kiln_txn_begin_with) \
+    X(kiln_coll_open) X(kiln_container_define) X(kiln_container_find) X(kiln_field_name) \
+    X(kiln_container_field_find) X(kiln_record_new) X(kiln_record_free) X(kiln_record_clear) \
+    X(kiln_record_append) X(kiln_record_items_marked) X(kiln_record_version) X(kiln_record_get) \
+    X(kiln_record_add) X(kiln_record_upsert) X(kiln_record_update_if) X(kiln_record_cursor_next) \
+    X(kiln_record_cursor_prev)
 #define CLIENT_FUNCTIONS(X) \
     X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
     X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
@@ -62,8 +70,10 @@
 
 /* The attributes and methods that this module uses. */
 #define NAMES(X) \
-    X(_handle) X(_coll) X(_put) X(_lookup) X(_discard) X(_contains) X(_check) X(_get_failed) \
-    X(_has) X(_refuse) X(_arrive) X(get_ident) X(_error) X(_poll) X(_before_write) X(_arguments) \
+    X(refuse) X(tidy) X(end_leases) X(transactions) X(closing) X(pointer) X(RLock) X(_txn) \
+    X(_number) X(_dictionary) X(container) X(known) X(names) X(id) X(version) \
+    X(_handle) X(_coll) X(_get_failed) \
+    X(_has) X(_arrive) X(get_ident) X(_error) X(_poll) X(_before_write) X(_arguments) \
     X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
     X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(cursor) X(execute) X(executemany) \
     X(executescript) X(commit) X(rollback) X(step) X(inverse) X(value) X(finalize) X(__getitem__) \
@@ -72,8 +82,10 @@
     X(_session) X(_detect_types) X(_direct) X(_direct_prepare) X(_waiting) X(_lock) X(_request) \
     X(_conclude) X(_callbacks) X(error) X(plan) X(ended) X(close) X(acquire) X(release)
 
-/* What kiln.dbapi supplies from Python: see kiln/_dbapi_cursor.py. */
+/* What the package supplies from Python: see kiln/_dictionary.py and kiln/_dbapi_cursor.py. */
 #define IMPORTS(X) \
+    X(check) X(as_name) X(as_bytes) X(as_datetime) X(microseconds) X(signed) X(unsigned) \
+    X(c_void_p) X(datetime) X(TooBigError) X(Group) X(Record) \
     X(ProgrammingError) X(OperationalError) X(PrepareProtocol) X(Mapping) X(Row) \
     X(SqliteRow) X(adapt) X(adapters) X(converters) X(describe) X(float_text) X(stand_in) \
     X(RemoteSession) X(prepare_cached) X(getsignal) X(default_int_handler)
@@ -92,6 +104,7 @@ enum import { IMPORTS(IMPORT_INDEX) IMPORT_COUNT };
 enum type {
     TYPE_TXN_FIELDS,
     TYPE_PLACE,
+    TYPE_ITEMS,
     TYPE_SESSION,
     TYPE_QUERY,
     TYPE_CURSOR,
@@ -102,7 +115,7 @@ enum type {
 struct state {
     PyObject *types[TYPE_COUNT];
     PyObject *names[NAME_COUNT];
-    PyObject *imports[IMPORT_COUNT]; /* NULL until kiln.dbapi is imported */
+    PyObject *imports[IMPORT_COUNT]; /* NULL until their module is imported */
     PyObject *minus_one, *zero, *one, *no_arguments;
     PyObject *threading, *connection_type;
 };
@@ -158,6 +171,8 @@ void exception_raise(PyObject *exception);
 
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec, export_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
+extern PyType_Spec items_spec;
+extern PyMethodDef encode_functions[], decode_functions[], container_functions[];
 extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[];
 
 #endif

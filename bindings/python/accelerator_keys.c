@@ -2,50 +2,20 @@
 /*
  * A collection's operations on a single key, and its cursors.
  *
- * Each operation on a key is equivalent to a private method of Collection, its "fallback".  The
- * function handles only the common case: the key and the value are bytes, and the transaction is
- * usable.  It passes any other call to the fallback.  It passes any status other than KILN_OK to a
- * second method, the "handler".  So all conversions and error messages are in Python.
- *
- * call_guarded() and call_locked() mirror _guard() in kiln/_handles.py, on the same lock and
- * attributes.  Change them together.
+ * A status other than KILN_OK goes to a method of the collection or the cursor, the "handler".
  */
-#include "accelerator.h"
+#include "accelerator_txn.h"
 
 enum operation { PUT, GET, DELETE, FIND, MOVE };
 
 /* As in kiln/_collections.py.  The odd ones move towards smaller keys. */
 enum move { FIRST, LAST, NEXT, PREV, SEEK, SEEK_BEFORE, MOVE_COUNT };
 
-static const struct {
-    enum name fallback, handler;
-    bool writes;
-} operations[] = {
-    [PUT] = {NAME__put, NAME__check, true},       [GET] = {NAME__lookup, NAME__get_failed, false},
-    [DELETE] = {NAME__discard, NAME__has, true},  [FIND] = {NAME__contains, NAME__has, false},
-    [MOVE] = {NAME__refuse, NAME__arrive, false},
-};
+static const enum name handlers[] = {
+    [GET] = NAME__get_failed, [DELETE] = NAME__has, [FIND] = NAME__has, [MOVE] = NAME__arrive};
 
 /* A method finds the module's state through this attribute, so it cannot be part of that state. */
 static PyObject *child_name;
-
-/*
- * TxnFields, the base class of TxnHandle.  It stores the attributes that every call needs, because
- * looking them up by name takes longer than a put.  Python code uses them as it does any attribute.
- */
-enum field { ACQUIRE, RELEASE, BUSY, IS_TAKEN, CHANGES, FIELD_COUNT };
-
-/* A ctypes pointer, and where it keeps its value.  That place is fixed for the object's life. */
-struct pointer {
-    PyObject *object; /* NULL until it is set */
-    const void *address;
-};
-
-struct txn_fields {
-    PyObject base;
-    PyObject *fields[FIELD_COUNT];
-    struct pointer pointer;
-};
 
 /* CursorFields, the base class of a cursor's handle. */
 struct place {
@@ -61,109 +31,14 @@ struct call {
     enum operation operation;
     enum move move;
     PyObject *collection;          /* borrowed; for MOVE it is the place */
-    PyObject *key, *value, *flags; /* borrowed; only PUT has the last two */
-    PyObject *thread;              /* owned: the caller's id */
-    PyObject **fields;             /* those of the collection's TxnHandle */
-    const struct pointer *pointer; /* likewise */
-    kiln_txn *txn;                 /* NULL unless this call has set `busy` */
+    PyObject *key, *value, *flags; /* only PUT has the last two */
+    kiln_txn *txn;
 };
-
-static void *
-pointer_value(const struct pointer *pointer)
-{
-    void *value = NULL;
-
-    if (pointer->object != NULL)
-        memcpy(&value, pointer->address, sizeof(value));
-    return value;
-}
-
-/* The attribute `pointer` of both types.  `offset` points to that of its struct pointer. */
-static PyObject *
-pointer_get(PyObject *self, void *offset)
-{
-    PyObject *object = ((struct pointer *)((char *)self + *(size_t *)offset))->object;
-
-    return object != NULL ? Py_NewRef(object) : PyErr_Format(PyExc_AttributeError, "pointer");
-}
-
-static int
-pointer_set(PyObject *self, PyObject *object, void *offset)
-{
-    struct pointer *pointer = (struct pointer *)((char *)self + *(size_t *)offset);
-    Py_buffer view;
-    void *value;
-
-    if (object == NULL)
-        object = Py_None; /* a deletion, which fails below */
-    if (!pointer_read(object, &value) || PyObject_GetBuffer(object, &view, PyBUF_SIMPLE) != 0)
-        return -1;
-    pointer->address = view.buf;
-    PyBuffer_Release(&view);
-    reference_set(&pointer->object, Py_NewRef(object));
-    return 0;
-}
-
-static bool
-uint32_read(PyObject *object, uint32_t *number_out)
-{
-    *number_out = (uint32_t)PyLong_AsUnsignedLongMask(object);
-    return *number_out != UINT32_MAX || PyErr_Occurred() == NULL;
-}
-
-/* The methods of a lock are usually written in C, and a general call would double their cost. */
-static PyObject *
-function_call(const struct state *state, PyObject *function)
-{
-    int flags = Py_IS_TYPE(function, &PyCFunction_Type) ? PyCFunction_GetFlags(function) : 0;
-
-    if (flags != METH_NOARGS && flags != (METH_VARARGS | METH_KEYWORDS))
-        return PyObject_CallNoArgs(function);
-    PyCFunction code = PyCFunction_GetFunction(function);
-    PyObject *self = PyCFunction_GetSelf(function);
-    if (flags == METH_NOARGS)
-        return code(self, NULL);
-    return ((PyCFunctionWithKeywords)(void (*)(void))code)(self, state->no_arguments, NULL);
-}
-
-/* threading.get_ident is looked up each time, because gevent replaces it. */
-static PyObject *
-thread_id(const struct state *state)
-{
-    PyObject *globals = PyModule_GetDict(state->threading);
-    PyObject *function = Py_XNewRef(PyDict_GetItemWithError(globals, state->names[NAME_get_ident]));
-    PyObject *id = function != NULL ? function_call(state, function)
-                                    : CALL_METHOD(state, state->threading, get_ident, NULL);
-    Py_XDECREF(function);
-    return id;
-}
-
-/* Return the fields of a TxnHandle.  They are borrowed from it, and none is NULL. */
-static PyObject **
-fields_of(const struct state *state, PyObject *handle)
-{
-    bool ok = PyObject_TypeCheck(handle, (PyTypeObject *)state->types[TYPE_TXN_FIELDS]);
-    for (size_t i = 0; ok && i < FIELD_COUNT; i++)
-        ok = ((struct txn_fields *)handle)->fields[i] != NULL;
-    if (ok)
-        return ((struct txn_fields *)handle)->fields;
-    PyErr_SetString(PyExc_TypeError, "expected an initialized TxnHandle");
-    return NULL;
-}
-
-static PyObject *
-call_fallback(const struct call *call)
-{
-    PyObject *name = call->state->names[operations[call->operation].fallback];
-    /* The first NULL ends the arguments. */
-    return PyObject_CallMethodObjArgs(call->collection, name, call->key, call->value, call->flags,
-                                      NULL);
-}
 
 static PyObject *
 call_handler(const struct call *call, kiln_status status)
 {
-    PyObject *name = call->state->names[operations[call->operation].handler];
+    PyObject *name = call->state->names[handlers[call->operation]];
     PyObject *number = PyLong_FromLong(status);
     if (number == NULL)
         return NULL;
@@ -181,13 +56,12 @@ call_engine(const struct call *call)
     char *key = NULL, *value = NULL;
     Py_ssize_t key_size = 0, value_size = 0;
     uint32_t coll = 0, flags = 0;
-    PyObject *number = PyObject_GetAttr(call->collection, state->names[NAME__coll]);
-    bool ok = number != NULL && uint32_read(number, &coll) &&
+    bool ok = attribute_read(state, call->collection, NAME__coll, &coll) &&
               PyBytes_AsStringAndSize(call->key, &key, &key_size) == 0;
-    Py_XDECREF(number);
-    if (ok && call->operation == PUT)
-        ok = uint32_read(call->flags, &flags) &&
-             PyBytes_AsStringAndSize(call->value, &value, &value_size) == 0;
+    if (ok && call->operation == PUT) {
+        flags = (uint32_t)PyLong_AsUnsignedLong(call->flags);
+        ok = PyBytes_AsStringAndSize(call->value, &value, &value_size) == 0;
+    }
     if (!ok)
         return NULL;
 
@@ -206,12 +80,14 @@ call_engine(const struct call *call)
         status = lib.kiln_value_size(call->txn, coll, key, key_size, &size);
     PyEval_RestoreThread(saved);
 
+    if (call->operation == PUT)
+        return status_check(state, status) ? NONE : NULL;
     if (status != KILN_OK)
         return call_handler(call, status);
     assert(found.data != NULL || found.size == 0);
     if (call->operation == GET)
         return PyBytes_FromStringAndSize(found.data, (Py_ssize_t)found.size);
-    return Py_NewRef(call->operation == PUT ? Py_None : Py_True);
+    return Py_NewRef(Py_True);
 }
 
 static PyObject *
@@ -277,74 +153,13 @@ call_cursor(const struct call *call)
     return pair;
 }
 
-/* No Python code runs between the check of the transaction and the setting of `busy`. */
+/* Bytes that no other thread can change while the library reads them. */
 static PyObject *
-call_locked(struct call *call)
+bytes_take(const struct state *state, PyObject *data)
 {
-    PyObject **fields = call->fields;
-    bool is_free = fields[BUSY] == call->state->zero && fields[IS_TAKEN] == Py_False;
-    call->txn = is_free ? pointer_value(call->pointer) : NULL;
-    if (call->txn == NULL)
-        return call_fallback(call); /* raises StateError; the lock is reentrant */
-    reference_set(&fields[BUSY], Py_NewRef(call->thread));
-    if (operations[call->operation].writes) {
-        PyObject *changes = PyNumber_Add(fields[CHANGES], call->state->one);
-        if (changes == NULL)
-            return NULL;
-        reference_set(&fields[CHANGES], changes);
-    }
-    PyObject *result = call->operation == MOVE ? call_cursor(call) : call_engine(call);
-    /* Run pending signal handlers now.  Under gevent the lock is written in Python, so their
-     * exception would otherwise interrupt its release. */
-    if (result != NULL && PyErr_CheckSignals() != 0)
-        Py_CLEAR(result);
-    return result;
-}
-
-static PyObject *
-call_guarded(struct call *call, PyObject *acquire, PyObject *release)
-{
-    const struct state *state = call->state;
-    if (!succeeded(function_call(state, acquire)))
-        return NULL;
-    PyObject *result = call_locked(call);
-    PyObject *type = NULL, *error = NULL, *traceback = NULL;
-    if (result == NULL)
-        PyErr_Fetch(&type, &error, &traceback);
-    if (call->txn != NULL)
-        reference_set(&call->fields[BUSY], Py_NewRef(state->zero));
-    if (!succeeded(function_call(state, release))) {
-        /* As in a `with` statement, the later exception wins. */
-        Py_CLEAR(result);
-        Py_XDECREF(type);
-        Py_XDECREF(error);
-        Py_XDECREF(traceback);
-    } else if (result == NULL) {
-        PyErr_Restore(type, error, traceback);
-    }
-    return result;
-}
-
-/* `handle` is moved, and is NULL after an error. */
-static PyObject *
-call_with(struct call *call, PyObject *handle)
-{
-    PyObject *result = NULL;
-
-    call->fields = handle != NULL ? fields_of(call->state, handle) : NULL;
-    call->thread = call->fields != NULL ? thread_id(call->state) : NULL;
-    if (call->thread != NULL) {
-        call->pointer = &((struct txn_fields *)handle)->pointer;
-        /* A fork in a signal handler replaces these fields during the call. */
-        PyObject *acquire = Py_NewRef(call->fields[ACQUIRE]);
-        PyObject *release = Py_NewRef(call->fields[RELEASE]);
-        result = call_guarded(call, acquire, release);
-        Py_DECREF(acquire);
-        Py_DECREF(release);
-    }
-    Py_XDECREF(call->thread);
-    Py_XDECREF(handle);
-    return result;
+    if (PyBytes_CheckExact(data))
+        return Py_NewRef(data);
+    return PyObject_CallFunctionObjArgs(state->imports[IMPORT_as_bytes], data, NULL);
 }
 
 /* `args` is (collection, key), and for PUT (collection, key, value, flags). */
@@ -352,19 +167,25 @@ static PyObject *
 call_run(PyObject *module, enum operation operation, PyObject *const *args, Py_ssize_t count)
 {
     const struct state *state = PyModule_GetState(module);
-    assert(lib.kiln_put != NULL); /* bind_engine() has succeeded */
-    Py_ssize_t expected = operation == PUT ? 4 : 2;
-    if (count != expected)
-        return PyErr_Format(PyExc_TypeError, "expected %zd arguments, not %zd", expected, count);
-    struct call call = {
-        .state = state, .operation = operation, .collection = args[0], .key = args[1]};
-    if (operation == PUT) {
-        call.value = args[2];
+    const Py_ssize_t expected = operation == PUT ? 4 : 2;
+    struct guard guard;
+
+    if (!arguments_check("an operation", count, expected, expected))
+        return NULL;
+    struct call call = {.state = state, .operation = operation, .collection = args[0]};
+    bool ok = guard_enter_of(&guard, state, args[0], operation == PUT || operation == DELETE) &&
+              (call.key = bytes_take(state, args[1])) != NULL;
+
+    if (ok && operation == PUT) {
         call.flags = args[3];
+        ok = (call.value = bytes_take(state, args[2])) != NULL;
     }
-    if (!PyBytes_CheckExact(call.key) || (operation == PUT && !PyBytes_CheckExact(call.value)))
-        return call_fallback(&call);
-    return call_with(&call, PyObject_GetAttr(call.collection, state->names[NAME__handle]));
+    call.txn = guard.txn;
+    PyObject *result = ok ? call_engine(&call) : NULL;
+
+    Py_XDECREF(call.key);
+    Py_XDECREF(call.value);
+    return guard_leave(&guard, result);
 }
 
 static PyObject *
@@ -404,7 +225,10 @@ cursor_call(PyObject *self, enum move move, PyObject *key)
     if (state != NULL && place->handle != NULL) {
         struct call call = {
             .state = state, .operation = MOVE, .move = move, .collection = child, .key = key};
-        result = call_with(&call, Py_NewRef(place->handle));
+        struct guard guard;
+        const bool is_usable = guard_enter(&guard, state, Py_NewRef(place->handle), false);
+
+        result = guard_leave(&guard, is_usable ? call_cursor(&call) : NULL);
     } else if (child != NULL) {
         result = PyObject_CallMethod(self, "_closed", NULL);
     }
@@ -474,58 +298,6 @@ accelerator_entries(PyObject *module, PyObject *pointer)
     }
     return list;
 }
-
-static int
-txn_fields_traverse(PyObject *self, visitproc visit, void *arg)
-{
-    for (size_t i = 0; i < FIELD_COUNT; i++)
-        Py_VISIT(((struct txn_fields *)self)->fields[i]);
-    Py_VISIT(Py_TYPE(self));
-    return 0;
-}
-
-static void
-txn_fields_dealloc(PyObject *self)
-{
-    PyObject *type = (PyObject *)Py_TYPE(self);
-    PyObject_GC_UnTrack(self);
-    for (size_t i = 0; i < FIELD_COUNT; i++)
-        Py_CLEAR(((struct txn_fields *)self)->fields[i]);
-    Py_XDECREF(((struct txn_fields *)self)->pointer.object);
-    PyObject_GC_Del(self);
-    Py_DECREF(type);
-}
-
-static PyMemberDef txn_fields_members[] = {
-    {"acquire", T_OBJECT_EX, offsetof(struct txn_fields, fields[ACQUIRE]), 0, NULL},
-    {"release", T_OBJECT_EX, offsetof(struct txn_fields, fields[RELEASE]), 0, NULL},
-    {"busy", T_OBJECT_EX, offsetof(struct txn_fields, fields[BUSY]), 0, NULL},
-    {"is_taken", T_OBJECT_EX, offsetof(struct txn_fields, fields[IS_TAKEN]), 0, NULL},
-    {"changes", T_OBJECT_EX, offsetof(struct txn_fields, fields[CHANGES]), 0, NULL},
-    {NULL, 0, 0, 0, NULL},
-};
-
-static size_t txn_fields_pointer_offset = offsetof(struct txn_fields, pointer);
-
-static PyGetSetDef txn_fields_properties[] = {
-    {"pointer", pointer_get, pointer_set, NULL, &txn_fields_pointer_offset},
-    {NULL, NULL, NULL, NULL, NULL},
-};
-
-static PyType_Slot txn_fields_slots[] = {
-    {Py_tp_getset, txn_fields_properties},
-    {Py_tp_members, txn_fields_members},
-    {Py_tp_traverse, (void *)txn_fields_traverse},
-    {Py_tp_dealloc, (void *)txn_fields_dealloc},
-    {0, NULL},
-};
-
-PyType_Spec txn_fields_spec = {
-    .name = "kiln._accelerator.TxnFields",
-    .basicsize = sizeof(struct txn_fields),
-    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC,
-    .slots = txn_fields_slots,
-};
 
 static int
 place_traverse(PyObject *self, visitproc visit, void *arg)

@@ -1,18 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """Load the accelerator, the package's C module (accelerator.h)."""
+import ctypes as ct
 import os
 import sys
 from collections.abc import Callable
+from datetime import datetime
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from typing import Any, TypeVar, cast
 
+from . import _library
 from ._library import interrupts, lib, library_folder
 
 Declared = TypeVar("Declared", bound=Callable[..., Any])
 
 # The stable ABI does not cover free-threaded builds, which compile a module of their own.
 _FILE = "_accelerator.free-threaded.so" if "t" in sys.abiflags else "_accelerator.abi3.so"
-_INTERFACE_VERSION = 7  # as in accelerator.c
+_INTERFACE_VERSION = 8  # as in accelerator.c
 _problems: list[str] = []
 
 
@@ -42,13 +45,9 @@ if accelerator is None:
 if not getattr(sys, "_is_gil_enabled", lambda: True)():
     raise ImportError("kiln's C module needs the GIL; run Python without PYTHON_GIL=0 or -X gil=0")
 interrupts.set_callback = accelerator.interrupt_set
+accelerator.bind_imports({**vars(_library), "c_void_p": ct.c_void_p, "datetime": datetime})
 
 
 def accelerated(declared: Declared) -> Declared:
     """Return the accelerator's function or class of the same name."""
     return cast(Declared, getattr(accelerator, declared.__name__))
-
-
-@accelerated
-class TxnFields:
-    """The base class of TxnHandle, which stores some of its attributes in C."""

@@ -156,14 +156,15 @@ class ReplicatedDatabase(Database):
             raise InvalidError("a linearizable read takes neither stale nor after")
         if after is None:
             kind = c.KILN_READ_STALE if stale else c.KILN_READ
-            return self._begin(sized(c.kiln_txn_options, kind=kind), 0, label)
+            return self._begin(False, label, TxnHandle.begin, kind, 0, 0)
         token = _native_token(after)
 
-        def begin(db: ct.c_void_p, txn: ct.c_void_p, timeout_ms: int) -> int:
-            return int(lib.kiln_txn_begin_after(db, token, timeout_ms, ct.byref(txn)))
+        def attempt(txn: TxnHandle, timeout_ms: int) -> int:
+            return txn.begin_with(
+                lambda db, txn_out: int(lib.kiln_txn_begin_after(db, token, timeout_ms, txn_out)))
 
-        return self._begin_with(False, label, begin, lambda attempt: _wait(
-            lambda timeout_ms: self._handle.call(attempt, timeout_ms), timeout))
+        return self._begin(False, label, lambda txn: check(
+            _wait(lambda timeout_ms: attempt(txn, timeout_ms), timeout)))
 
     def took_effect(self, token: tuple[int, int], *, timeout: float | None = 30) -> bool:
         """Find the outcome of a commit, on any member.  False means that it never will.

@@ -156,10 +156,6 @@ class Collection(MutableMapping[bytes, bytes]):
         self._has(status)
         return None
 
-    @reading
-    def _lookup(self, key: Bytes) -> bytes | None:
-        return self._get(key)
-
     def _size(self, key: bytes) -> int:
         return number(lib.kiln_value_size, self._txn, self._coll, key, len(key))
 
@@ -188,20 +184,8 @@ class Collection(MutableMapping[bytes, bytes]):
         return _contains(self, key)
 
     @reading
-    def _contains(self, key: Bytes) -> bool:
-        key, size = as_bytes(key), ct.c_uint64()
-        return self._has(lib.kiln_value_size(self._txn, self._coll, key, len(key), ct.byref(size)))
-
-    @reading
     def __len__(self) -> int:
         return self._count()
-
-    _check = staticmethod(check)  # the accelerator calls it after a failed put
-
-    @writing
-    def _put(self, key: Bytes, value: Bytes, flags: int) -> None:
-        key, value = as_bytes(key), as_bytes(value)
-        check(lib.kiln_put(self._txn, self._coll, key, len(key), value, len(value), flags))
 
     def __setitem__(self, key: Bytes, value: Bytes) -> None:
         _put(self, key, value, c.KILN_PUT_REPLACE)
@@ -217,11 +201,6 @@ class Collection(MutableMapping[bytes, bytes]):
     def discard(self, key: Bytes) -> bool:
         """Remove a key, and tell whether it was there."""
         return _discard(self, key)
-
-    @writing
-    def _discard(self, key: Bytes) -> bool:
-        key = as_bytes(key)
-        return self._has(lib.kiln_delete(self._txn, self._coll, key, len(key)))
 
     def __delitem__(self, key: Bytes) -> None:
         if not self.discard(key):
@@ -468,10 +447,11 @@ class Collection(MutableMapping[bytes, bytes]):
                                              callbacks.wrap(c.kiln_value_write_read, read), None))
 
 
-_put = accelerated(Collection._put)
-_lookup = accelerated(Collection._lookup)
-_discard = accelerated(Collection._discard)
-_contains = accelerated(Collection._contains)
+# These are calls of the transaction (accelerator_keys.c).
+_put: Callable[[Collection, Bytes, Bytes, int], None] = accelerator._put
+_lookup: Callable[[Collection, Bytes], bytes | None] = accelerator._lookup
+_discard: Callable[[Collection, Bytes], bool] = accelerator._discard
+_contains: Callable[[Collection, Bytes], bool] = accelerator._contains
 
 
 class _Items(ItemsView[bytes, bytes]):
@@ -536,11 +516,6 @@ class _Place(CursorFields, Child):
     def meets(self, coll: int, keys: list[bytes]) -> bool:
         return (coll == self._coll and self.key is not None
                 and _lies_ahead(keys, self._bounds, self.key, self.is_reverse))
-
-    @reading
-    def _refuse(self, key: object = None) -> None:
-        """The accelerator calls it if the transaction is unusable, so that `reading` raises."""
-        raise AssertionError("the transaction is usable")
 
     def _arrive(self, status: int) -> Pair | None:
         collection = self._collection()

@@ -215,7 +215,7 @@ class Database:
 
         `label` is its name in events and in `kiln stat`.
         """
-        return self._begin(sized(c.kiln_txn_options, kind=c.KILN_READ), 0, label)
+        return self._begin(False, label, TxnHandle.begin, c.KILN_READ, 0, 0)
 
     def write(self, *, timeout: float | None = None, durability: Durability | None = None,
               label: str | None = None) -> "Transaction":
@@ -225,9 +225,8 @@ class Database:
         """
         self._handle.refuse_own_writer(may_wait=timeout is not None)
         timeout = self._handle.await_greenlets(timeout)
-        options = sized(c.kiln_txn_options, kind=c.KILN_WRITE,
-                        durability=Durability(durability) if durability else 0)
-        return self._begin(options, timeout, label)
+        level = Durability(durability) if durability else 0
+        return self._begin(True, label, TxnHandle.begin_writer, c.KILN_WRITE, level, timeout)
 
     def write_concurrent(self, function: "Callable[[Transaction], _T]", *,
                          timeout: float | None = None, durability: Durability | None = None,
@@ -240,12 +239,12 @@ class Database:
         It can use the keys of existing collections; records and SQL raise UnsupportedError.
         `timeout` limits each wait for the writer lock.
         """
+        level = Durability(durability) if durability else 0
         for _ in range(c.KILN_CONFLICTS_MAX):
-            options = sized(c.kiln_txn_options, kind=c.KILN_CONCURRENT,
-                            durability=Durability(durability) if durability else 0)
             attempt = _Attempt(self._handle, timeout)
             try:
-                with self._begin(options, timeout, label) as transaction:
+                with self._begin(True, label, TxnHandle.begin_writer, c.KILN_CONCURRENT, level,
+                                 timeout) as transaction:
                     transaction._attempt = attempt
                     result = function(transaction)
                     if transaction._txn:
@@ -279,46 +278,21 @@ class Database:
             return (run_simple(transaction, parsed, parameters)
                     or run_sql(transaction, parsed, parameters, owns=False))
 
-    def _begin(self, options: c.kiln_txn_options, timeout: float | None,
-               label: str | None) -> "Transaction":
-        def begin(db: ct.c_void_p, txn: ct.c_void_p, timeout_ms: int) -> int:
-            options.timeout_ms = timeout_ms
-            return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(txn)))
-
-        locks = options.kind == c.KILN_WRITE
-        write = locks or options.kind == c.KILN_CONCURRENT
-        return self._begin_with(write, label, begin, lambda attempt: (
-            self._handle.long_call(attempt, milliseconds(timeout)) if write
-            else self._handle.call(attempt, 0)), locks)
-
-    def _new_transaction(self, write: bool) -> "Transaction":
-        return Transaction(self, TxnHandle(self._handle, write))
-
-    def _begin_with(self, write: bool, label: str | None,
-                    begin: Callable[[ct.c_void_p, ct.c_void_p, int], int],
-                    run: Callable[[Callable[[ct.c_void_p, int], int]], int],
-                    locks: bool = False) -> "Transaction":
-        """`run` makes the attempts, as calls of the handle.  Each one calls `begin`."""
+    def _begin(self, write: bool, label: str | None, begin: Callable[..., None],
+               *arguments: object) -> "Transaction":
+        """`begin` gets the new handle and the arguments."""
         transaction = self._new_transaction(write)
-        handle = transaction._handle
-
-        def attempt(db: ct.c_void_p, timeout_ms: int) -> int:
-            try:
-                return begin(db, handle.pointer, timeout_ms)
-            finally:
-                if handle.pointer:
-                    self._handle.transactions.add(handle)
-                    if locks:
-                        self._handle.writers.open.add(handle)
-
         try:
-            check(run(attempt))
+            begin(transaction._handle, *arguments)
             if label is not None:
                 transaction._label(label)
         except BaseException:
-            handle.end()
+            transaction._handle.end()
             raise
         return transaction
+
+    def _new_transaction(self, write: bool) -> "Transaction":
+        return Transaction(self, TxnHandle(self._handle, write))
 
     def _progress(self, callbacks: Callbacks, progress: Progress | None, prototype: Any) -> Any:
         def tell(done: int, total: int) -> None:
@@ -497,7 +471,7 @@ class _Attempt:
             if txn.changes:  # otherwise it has only read, and takes no lock
                 self._db.refuse_own_writer(may_wait=self._timeout is not None)
                 self._db.await_greenlets(self._timeout)
-            self._db.long_call(lambda _: txn.end(commit=True, receipt_out=receipt_out))
+            self._db.long_call(lambda _: txn.end(lambda: txn.commit(receipt_out)))
         except ConflictError:
             self.has_lost = True
             raise
@@ -513,27 +487,38 @@ class Transaction:
     has given out (collections, containers, indexes, cursors, iterators) raises StateError after
     its end.  Threads that share it take turns, call by call.
     """
+    _fields: Dictionary | None = None
+    _may_have_lost = False  # a collection, container or index that it has given out
+    _savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
+    _attempt: _Attempt | None = None  # of write_concurrent()
 
     def __init__(self, database: Database, handle: TxnHandle) -> None:
         self._handle, self._txn, self.database = handle, handle.pointer, database
-        self._dictionary = Dictionary(handle)
-        self._may_have_lost = False  # a collection, container or index that it has given out
-        self._savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
-        self._attempt: _Attempt | None = None  # of write_concurrent()
+
+    @property
+    def _dictionary(self) -> Dictionary:
+        if self._fields is None:
+            self._fields = Dictionary(self._handle)
+        return self._fields
 
     def __del__(self) -> None:
         if getattr(self, "_txn", None):  # a signal can interrupt __init__
             self._handle.end()
 
-    @reading
     def __enter__(self) -> Self:
+        self._handle.check()
         return self
 
     def __exit__(self, kind: object, *exception: object) -> None:
-        # An end by the program is fine; one by the database's close must not pass for a commit.
-        self._handle.end(commit=kind is None and self._handle.write
-                         and (bool(self._txn) or self._handle.is_taken),
-                         confirm=isinstance(kind, type) and issubclass(kind, Exception))
+        handle = self._handle
+        if not handle.write:
+            handle.end()
+        elif kind is None:
+            # An end by the program is fine; one by the database's close must not pass for a commit.
+            handle.end(handle.commit if self._txn or handle.is_taken else None)
+        else:
+            is_error = isinstance(kind, type) and issubclass(kind, Exception)
+            handle.end(handle.roll_back if is_error else None)
 
     def __reduce__(self) -> Any:
         raise TypeError("a transaction cannot be copied or pickled")
@@ -546,7 +531,7 @@ class Transaction:
         if self._attempt is not None and self._txn:
             self._attempt.commit(self._handle, receipt_out)
         else:
-            self._handle.end(commit=True, receipt_out=receipt_out)
+            self._handle.end(lambda: self._handle.commit(receipt_out))
 
     def commit_async(self) -> Receipt:
         """Commit, but return before the sync.  Wait for the receipt, or `await` it.
@@ -560,16 +545,15 @@ class Transaction:
     @reading
     def clone(self) -> "Transaction":
         """Another reader of the same snapshot, for another thread.  Each ends on its own."""
-        return self.database._begin_with(
-            False, None, lambda _, txn, __: int(lib.kiln_txn_clone(self._txn, ct.byref(txn))),
-            lambda attempt: self._handle.db.call(attempt, 0))
+        return self.database._begin(False, None, lambda txn: check(txn.begin_with(
+            lambda _, txn_out: int(lib.kiln_txn_clone(self._txn, txn_out)))))
 
     def abort(self) -> None:
         """Drop all changes; after the end this does nothing.
 
         It raises if a writer has read a commit that then fails.
         """
-        self._handle.end(confirm=True)
+        self._handle.end(self._handle.roll_back)
 
     @property
     def id(self) -> int:
@@ -660,19 +644,14 @@ class Transaction:
             self._savepoints = self._savepoints[:-1]
             check(end(self._txn))
 
-    @reading
     def collection(self, name: str, *, create: bool = False) -> Collection:
         """The collection of this name: NotFoundError, unless it is there or is to be made."""
-        flags = c.KILN_COLL_CREATE if create else 0
-        return Collection(self, by_name(lib.kiln_coll_open, self._txn, name, flags), name)
+        return Collection(self, self._handle.collection(name, create), name)
 
-    @reading
     def container(self, name: str, *, create: bool = False) -> Container:
         """The container of this name: NotFoundError, unless it is there or is to be made."""
         # As with a collection, a reader that would create one is content when it is there.
-        create = create and self._handle.write
-        function = lib.kiln_container_define if create else lib.kiln_container_find
-        return Container(self, by_name(function, self._txn, name), name)
+        return Container(self, self._handle.container(name, create and self._handle.write), name)
 
     @reading
     def index(self, name: str) -> Index:

@@ -181,7 +181,7 @@ for _name, _method in {
     setattr(Cursor, _name, _method)
 
 
-accelerator.bind_dbapi({
+accelerator.bind_imports({
     "ProgrammingError": sqlite3.ProgrammingError, "OperationalError": sqlite3.OperationalError,
     "PrepareProtocol": sqlite3.PrepareProtocol, "adapt": sqlite3.adapt,
     "adapters": sqlite3.adapters, "converters": sqlite3.converters, "Mapping": Mapping, "Row": Row,

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """Who owns the library's pointers, and when they may be used.
 
 1. A pointer lives in one handle.  The library writes it there itself, and it is taken out in the
@@ -31,11 +32,11 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, NoReturn, TypeVar, cast
 
 from . import _native as c
-from ._accelerate import TxnFields
-from ._library import StateError, TimedOutError, check, interrupts, lib
+from ._accelerate import accelerated
+from ._library import StateError, TimedOutError, check, interrupts, lib, milliseconds
 from ._sql_state import DatabaseState
 
 Method = TypeVar("Method", bound=Callable[..., Any])
@@ -73,27 +74,48 @@ class Child:
         txn.children.discard(self)
 
 
-class TxnHandle(TxnFields):
-    def __init__(self, db: "DbHandle", write: bool) -> None:
-        self.db, self.write = db, write
-        self.pointer = ct.c_void_p()
-        self.create_lock()
-        self.busy = 0  # the thread that is inside of a call
-        self.ended = "the transaction has ended"
-        self.is_taken = False  # by the database's close or by a fork: no further call begins
-        self.thread = threading.current_thread()  # under gevent, one for each greenlet
-        self.native_thread = threading.get_native_id() if write else 0
-        self.children: set[Child] = set()
-        self.leases: set[Child] = set()  # SQL statements, which end before the transaction
-        self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
-        self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
-        self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
-        self.changes = 0  # grows whenever what an iterator has read ahead may be stale
-        self.changes_at_end = -1
+@accelerated
+class TxnFields:
+    """The part of TxnHandle that accelerator_txn.c implements."""
+    db: "DbHandle"
+    write: bool
+    pointer: ct.c_void_p
+    lock: Any
+    busy: int  # the thread that is inside of a call
+    is_taken: bool  # by the database's close or by a fork: no further call begins
+    children: set[Child]
+    leases: set[Child]  # SQL statements, which end before the transaction
+    dropped: list[Child]  # by finalizers, which may run inside of any call
+    loops: dict[Child, int]  # over records, with their container; 0: any
+    scans: dict[Child, Callable[[int, list[bytes]], bool]]  # will it meet these keys?
+    changes: int  # grows whenever what an iterator has read ahead may be stale
+    changes_at_end: int
 
-    def create_lock(self) -> None:
-        self.lock = threading.RLock()
-        self.acquire, self.release = self.lock.acquire, self.lock.release  # for the accelerator
+    def __init__(self, db: "DbHandle", write: bool, /) -> None: ...
+
+    def create_lock(self) -> None: ...
+
+    def begin(self, kind: int, durability: int, timeout_ms: int, /) -> None:
+        """Begin the transaction, and list it in its database.  After an error, call end()."""
+
+    def end(self, last: Callable[[], None] | None = None, /) -> None:
+        """Call `last`, which may commit or roll back, and then abort whatever is still open."""
+
+    def check(self) -> None:
+        """Raise StateError unless the transaction can take a call."""
+
+    def collection(self, name: str, create: bool, /) -> int: ...
+
+    def container(self, name: str, create: bool, /) -> int: ...
+
+
+class TxnHandle(TxnFields):
+    ended = "the transaction has ended"
+    thread: threading.Thread  # of a writer; under gevent, one for each greenlet
+    native_thread: int
+
+    def refuse(self) -> NoReturn:
+        raise StateError(_BUSY if self.busy else self.ended)
 
     def forget(self) -> None:
         """In the child of a fork (rule 6)."""
@@ -102,59 +124,57 @@ class TxnHandle(TxnFields):
         self.pointer.value, self.busy = None, 0
         self.create_lock()
 
-    def commit_pointer(self) -> None:
-        pointer, self.pointer.value = self.pointer.value, None
-        check(lib.kiln_txn_commit(pointer))
+    def begin_writer(self, kind: int, durability: int, timeout: float | None) -> None:
+        if kind == c.KILN_WRITE:
+            self.thread, self.native_thread = threading.current_thread(), threading.get_native_id()
+            self.db.writers.open.add(self)
+        self.db.long_call(lambda _: self.begin(kind, durability, milliseconds(timeout)))
 
+    def begin_with(self, function: Callable[[ct.c_void_p, Any], int]) -> int:
+        """Begin a reader by another call, which gets the database and the place for the result."""
+        def attempt(db: ct.c_void_p) -> int:
+            try:
+                return function(db, ct.byref(self.pointer))
+            finally:
+                if self.pointer:
+                    self.db.transactions.add(self)
+        return self.db.call(attempt)
+
+    # The accelerator calls the next two from end(), and the others are its argument.
     def end_leases(self) -> None:
         for lease in list(self.leases):
             lease.close(self)
+
+    def tidy(self) -> None:
+        for child in list(self.children):
+            child.close(self)
+        self.db.writers.open.discard(self)
+
+    def commit(self, receipt_out: ct.c_void_p | None = None) -> None:
+        if self.is_taken or not self.pointer:
+            raise StateError(self.ended)
+        if receipt_out is None:
+            self.commit_pointer()
+        else:
+            self.commit_pointer_async(receipt_out)
+
+    def commit_pointer(self) -> None:
+        pointer, self.pointer.value = self.pointer.value, None
+        check(lib.kiln_txn_commit(pointer))
 
     def commit_pointer_async(self, receipt_out: ct.c_void_p) -> None:
         pointer, self.pointer.value = self.pointer.value, None
         check(lib.kiln_txn_commit_async(pointer, ct.byref(receipt_out)))
 
-    def end(self, commit: bool = False, confirm: bool = False,
-            receipt_out: ct.c_void_p | None = None) -> None:
-        me = threading.get_ident()
-        with self.lock:
-            if self.busy:
-                raise StateError(_BUSY)
-            if self.leases:  # an exception in this step leaves the transaction open
-                try:
-                    self.busy = me
-                    self.end_leases()
-                finally:
-                    self.busy = 0
-            try:
-                self.busy = me
-                if self.pointer:
-                    self.changes_at_end = self.changes
-                self.changes += 1
-                if commit and self.pointer and not self.is_taken:
-                    if receipt_out is not None:
-                        return self.commit_pointer_async(receipt_out)
-                    return self.commit_pointer()
-                if commit:
-                    raise StateError(self.ended)
-                if confirm and self.write and self.pointer and not self.is_taken:
-                    pointer, self.pointer.value = self.pointer.value, None
-                    check(lib.kiln_txn_rollback(pointer))
-            finally:
-                try:
-                    pointer, self.pointer.value = self.pointer.value, None
-                    if pointer:
-                        lib.kiln_txn_abort(pointer)
-                    for child in list(self.children):
-                        child.close(self)
-                    self.db.writers.open.discard(self)
-                    self.db.transactions.discard(self)
-                finally:
-                    self.busy = 0
+    def roll_back(self) -> None:
+        """Unlike an abort, it reports the failure of a commit that the writer has read."""
+        if self.write and self.pointer and not self.is_taken:
+            pointer, self.pointer.value = self.pointer.value, None
+            check(lib.kiln_txn_rollback(pointer))
 
 
 def _guard(method: Method, changes: int) -> Method:
-    """accelerator_keys.c takes the same steps for operations on a single key."""
+    """accelerator_txn.c takes the same steps for the calls that it runs."""
     @functools.wraps(method)
     def guarded(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
         txn, me = self._handle, threading.get_ident()
@@ -212,6 +232,9 @@ class DbHandle:
         self.before_write: Callable[[], None] = lambda: None  # it may be called many times
         self.after_close: Callable[[], None] = lambda: None
 
+    def refuse(self) -> NoReturn:
+        raise StateError(self.ended)
+
     def join_writers(self, directory: bytes) -> None:
         status = os.stat(directory)
         self.writers = _writers.setdefault((status.st_dev, status.st_ino), self.writers)
@@ -222,7 +245,7 @@ class DbHandle:
         try:
             self.calls[token] = threading.get_ident()
             if self.closing or not self.pointer:
-                raise StateError(self.ended)
+                self.refuse()
             return function(self.pointer, *arguments)
         finally:
             self.calls.pop(token, None)

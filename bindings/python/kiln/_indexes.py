@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _native as c
-from ._dictionary import Items, Record, Type, fitting, name_of, read_items
+from ._dictionary import Items, Record, Type, decode_record, fitting, item_values, name_of
 from ._handles import Child, TxnHandle, reading, writing
 from ._library import (Bytes, InvalidError, Slice, as_bytes, as_name, check, decode, found, lib,
                        number, sized)
@@ -110,8 +110,7 @@ class Index:
             raise InvalidError(f"too many values: index {self.name!r} has {len(self._parts)} parts")
         for part, value in zip(self._parts[first:], values):
             assert isinstance(part.type, Type)
-            items.add(0, 0 if value is None else fitting(str(part.path), part.type, value), 0,
-                      value)
+            items.add(0, 0 if value is None else fitting(str(part.path), part.type, value), value)
         return items
 
     @reading
@@ -150,8 +149,8 @@ class Index:
             values = () if bound is None else bound if isinstance(bound, tuple) else (bound,)
             kept.append(self._items(values, len(equal)))
         begin = Slice(prefix.encode() if isinstance(prefix, str) else prefix)
-        bounds = sized(c.kiln_index_range, equal=kept[0].pack(), equal_count=len(kept[0]),
-                       low=kept[1].pack(), low_count=len(kept[1]), high=kept[2].pack(),
+        bounds = sized(c.kiln_index_range, equal=kept[0].address(), equal_count=len(kept[0]),
+                       low=kept[1].address(), low_count=len(kept[1]), high=kept[2].address(),
                        high_count=len(kept[2]), prefix=begin,
                        flags=(c.KILN_LOW_EXCLUSIVE if low_exclusive else 0)
                        | (c.KILN_HIGH_EXCLUSIVE if high_exclusive else 0))
@@ -294,7 +293,7 @@ class Range:
         records = self._dictionary.records(capacity)
         array = pointers(records)
         ids = self._fetch(cursor, capacity, records=ct.addressof(array))
-        return [self._dictionary.decode(record, each) for record, each in zip(records, ids)]
+        return [decode_record(self._dictionary, record, each) for record, each in zip(records, ids)]
 
     @reading
     def _entries(self, cursor: Child, capacity: int) -> list[Entry]:
@@ -302,7 +301,7 @@ class Range:
         items, containers = (c.kiln_item * (capacity * width))(), (ct.c_uint32 * capacity)()
         ids = self._fetch(cursor, capacity, containers=ct.addressof(containers),
                           values=ct.addressof(items), value_count=width)
-        values = [value for _, _, value in read_items(items, len(ids) * width)]
+        values = item_values(items, len(ids) * width)
         names = {container: name_of(lib.kiln_container_name, self._handle.pointer, container)
                  for container in set(containers[:len(ids)])}
         return [Entry(record_id, names[containers[i]], tuple(values[i * width:(i + 1) * width]))

@@ -27,7 +27,6 @@ KILN_CLIENT_SNAPSHOT = 8
 KILN_CLIENT_STALE = 1
 KILN_CLIENT_WRITE = 4
 KILN_COLLECTION_NAME_MAX = 255
-KILN_COLL_CREATE = 1
 KILN_COLUMN_ANY_MEMBERS = 128
 KILN_COLUMN_DECLARED = 1
 KILN_COLUMN_TOP = 4
@@ -114,12 +113,6 @@ KILN_LOSS_RECORDS = 7
 KILN_LOSS_UNPLACED = 4
 KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
-KILN_MARK = 9
-KILN_MARK_CLOSE = 2
-KILN_MARK_KEY = 4
-KILN_MARK_LITERAL = 5
-KILN_MARK_NULL = 3
-KILN_MARK_OPEN = 1
 KILN_MEASURE_ALL = 2
 KILN_MEASURE_SAMPLE = 1
 KILN_MEMORY = 8192
@@ -147,7 +140,6 @@ KILN_PUT_UPDATE = 2
 KILN_READ = 0
 KILN_READONLY = 11
 KILN_READ_STALE = 3
-KILN_RECORD_DEPTH_MAX = 32
 KILN_REQUIRED = 2
 KILN_RESTORE_DRY_RUN = 1
 KILN_RESTORE_TIME = 1
@@ -892,15 +884,6 @@ class kiln_token(ct.Structure):
     ]
 
 
-class kiln_txn_options(ct.Structure):
-    _fields_ = [
-        ("size", ct.c_size_t),
-        ("kind", ct.c_uint32),
-        ("durability", ct.c_int),
-        ("timeout_ms", ct.c_uint32),
-    ]
-
-
 class kiln_values(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -1001,7 +984,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_coll_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_coll_feed": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
     "kiln_coll_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
-    "kiln_coll_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
     "kiln_coll_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_coll_stat_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_column_adopt": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_int, ct.c_void_p]),
@@ -1014,7 +996,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_container_compression": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_container_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_defaults": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
-    "kiln_container_define": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_container_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_container_each": (ct.c_int, [ct.c_void_p, kiln_container_each_each, ct.c_void_p]),
@@ -1040,7 +1021,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_cursor_prev_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_db_cache_set": (ct.c_int, [ct.c_void_p, ct.c_uint64]),
-    "kiln_delete": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_blind": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p]),
@@ -1124,8 +1104,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_node_reload": (ct.c_int, [ct.c_void_p]),
     "kiln_node_remove": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_put": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p,
-        ct.c_size_t, ct.c_uint32]),
     "kiln_put_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p, ct.c_size_t,
         ct.c_uint32, ct.c_void_p]),
     "kiln_range_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
@@ -1140,29 +1118,18 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_record_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
     "kiln_record_add_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
-    "kiln_record_append": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
-    "kiln_record_clear": (None, [ct.c_void_p]),
     "kiln_record_cursor_close": (None, [ct.c_void_p]),
-    "kiln_record_cursor_next": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_record_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p]),
-    "kiln_record_cursor_prev": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_record_cursor_seek": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32]),
     "kiln_record_delete_if": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_uint64]),
     "kiln_record_free": (None, [ct.c_void_p]),
-    "kiln_record_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p]),
     "kiln_record_get_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
-    "kiln_record_items_marked": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
     "kiln_record_new": (ct.c_int, [ct.c_void_p]),
     "kiln_record_patch": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
         ct.c_size_t, ct.c_void_p]),
-    "kiln_record_update_if": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
-        ct.c_void_p]),
-    "kiln_record_upsert": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
-        ct.c_void_p]),
     "kiln_record_upsert_by": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p,
         ct.c_void_p, ct.c_void_p]),
-    "kiln_record_version": (ct.c_uint64, [ct.c_void_p]),
     "kiln_records_flush": (ct.c_int, [ct.c_void_p]),
     "kiln_refresh": (ct.c_int, [ct.c_void_p]),
     "kiln_remove": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
@@ -1191,9 +1158,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_token_wait": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32]),
     "kiln_transform_find": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
     "kiln_transform_name": (ct.c_char_p, [ct.c_uint32]),
-    "kiln_txn_abort": (None, [ct.c_void_p]),
     "kiln_txn_begin_after": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32, ct.c_void_p]),
-    "kiln_txn_begin_with": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_txn_clone": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_commit": (ct.c_int, [ct.c_void_p]),
     "kiln_txn_commit_async": (ct.c_int, [ct.c_void_p, ct.c_void_p]),

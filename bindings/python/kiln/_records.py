@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """Containers of records, and patches."""
 import ctypes as ct
-import operator
 from collections.abc import (ItemsView, Iterable, Iterator, Mapping, MutableMapping, Sequence,
                              ValuesView)
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
+from ._accelerate import accelerated
 from ._arrow_load import ArrowData, load, opened
 from ._collections import batches
 from ._compression import Compression, compression_mode, measure
-from ._dictionary import Dictionary, Items, Record, Values, fitting, has_value
+from ._dictionary import (Dictionary, Items, Record, Values, decode_record, fill_record, fitting,
+                          has_value)
 from ._expiry import Expiry, ExpiryCount, delay_seconds
 from ._export import ContainerExports
 from ._feed import feed_mode
@@ -27,6 +29,29 @@ FieldPath = str | Sequence[str | int]
 Steps = list[tuple[str, int | None]]
 
 BATCH = 256  # records in one call of the library
+
+
+# These are calls of the transaction (accelerator_containers.c).
+@accelerated
+def _record_get(container: "Container", record_id: int, /) -> Record | None: ...
+
+
+@accelerated
+def _record_step(container: "Container", cursor: ct.c_void_p, reverse: bool, whole: bool,
+                 /) -> Record | None: ...
+
+
+@accelerated
+def _record_add(container: "Container", record_id: int, values: Values, version: int, /) -> int: ...
+
+
+@accelerated
+def _record_put(container: "Container", record_id: int, values: Values, version: int, /) -> int: ...
+
+
+@accelerated
+def _record_replace(container: "Container", record_id: int, values: Values, version: int,
+                    /) -> int: ...
 
 
 def pointers(records: Sequence[ct.c_void_p]) -> "ct.Array[ct.c_void_p]":
@@ -129,22 +154,14 @@ class Container(MutableMapping[int, Record], ContainerExports):
     def __len__(self) -> int:
         return number(lib.kiln_container_count, self._txn, self._number)
 
-    @reading
-    def _get(self, record_id: int) -> Record | None:
-        (record,), record_id = self._dictionary.records(1), operator.index(record_id)
-        if not 0 < record_id < 1 << 64 or not self._has(
-                lib.kiln_record_get(self._txn, self._number, record_id, record)):
-            return None
-        return self._dictionary.decode(record, record_id)
-
     def __getitem__(self, record_id: int) -> Record:
-        if (record := self._get(record_id)) is None:
+        if (record := _record_get(self, record_id)) is None:
             raise KeyError(record_id)
         return record
 
     # Those of Mapping would take the NotFoundError of a container that is gone for an answer.
     def __contains__(self, record_id: Any) -> bool:
-        return self._get(record_id) is not None
+        return _record_get(self, record_id) is not None
 
     @overload
     def get(self, record_id: int, /) -> Record | None: ...
@@ -153,24 +170,18 @@ class Container(MutableMapping[int, Record], ContainerExports):
 
     def get(self, record_id: int, /, default: object = None) -> object:
         """The record of an id, or `default`."""
-        record = self._get(record_id)
+        record = _record_get(self, record_id)
         return default if record is None else record
 
-    @writing
     def __setitem__(self, record_id: int, values: Values) -> None:
-        check(lib.kiln_record_upsert(self._txn, self._number, unsigned(record_id),
-                                     self._dictionary.encode(values), None))
+        _record_put(self, record_id, values, 0)
 
     def __delitem__(self, record_id: int) -> None:
         self.delete(record_id)
 
-    @writing
     def add(self, values: Values, *, id: int | None = None) -> int:
         """Add a record and return its id, which kiln chooses unless it is given."""
-        chosen = ct.c_uint64(unsigned(id or 0))
-        check(lib.kiln_record_add(self._txn, self._number, self._dictionary.encode(values),
-                                  ct.byref(chosen)))
-        return chosen.value
+        return _record_add(self, id or 0, values, 0)
 
     def add_many(self, records: Iterable[Values]) -> list[int]:
         """Add records and return their ids.  After an error some may stay: see savepoint().
@@ -207,7 +218,7 @@ class Container(MutableMapping[int, Record], ContainerExports):
 
     @writing
     def _add_many(self, batch: list[Values]) -> list[int]:
-        records = [self._dictionary.fill(items, record) for items, record in
+        records = [fill_record(items, record) for items, record in
                    zip(self._dictionary.flatten_all(batch), self._dictionary.records(len(batch)))]
         ids = (ct.c_uint64 * len(batch))()
         check(lib.kiln_record_add_many(self._txn, self._number, pointers(records), len(batch), ids,
@@ -225,19 +236,15 @@ class Container(MutableMapping[int, Record], ContainerExports):
         check(lib.kiln_record_get_many(self._txn, self._number,
                                        (ct.c_uint64 * len(ids))(*ids), len(ids),
                                        pointers(records), there))
-        return [self._dictionary.decode(record, record_id) if is_there else None
+        return [decode_record(self._dictionary, record, record_id) if is_there else None
                 for record, record_id, is_there in zip(records, ids, there)]
 
-    @writing
     def replace(self, record_id: int, values: Values, *, version: int = 0) -> int:
         """Replace a record that is there, and return its new version.
 
         With `version` it must still have that one, else ConflictError.
         """
-        inout = ct.c_uint64(unsigned(version))
-        check(lib.kiln_record_update_if(self._txn, self._number, unsigned(record_id),
-                                        self._dictionary.encode(values), ct.byref(inout)))
-        return inout.value
+        return _record_replace(self, record_id, values, version)
 
     @writing
     def delete(self, record_id: int, *, version: int = 0) -> None:
@@ -282,7 +289,7 @@ class Container(MutableMapping[int, Record], ContainerExports):
             field, wanted = dictionary.find(name, value)
             wanted = c.KILN_ANY if wanted == c.KILN_DOUBLE else wanted  # the amount stays an int
             items = Items()
-            items.add(field, fitting(name, wanted, value), 0, value)
+            items.add(field, fitting(name, wanted, value), value)
         elif whole:
             items = dictionary.flatten({name: value})
         else:
@@ -296,7 +303,7 @@ class Container(MutableMapping[int, Record], ContainerExports):
         array = (c.kiln_step * len(path))(*(c.kiln_step(*step) for step in path))
         kept += array, items
         return c.kiln_edit(kind=kind, path_count=len(path), path=ct.addressof(array),
-                           items=items.pack() if makes else None, item_count=len(items))
+                           items=items.address() if makes else None, item_count=len(items))
 
     def scan(self, start: int | None = None, stop: int | None = None, *,
              reverse: bool = False) -> Iterator[Record]:
@@ -305,12 +312,12 @@ class Container(MutableMapping[int, Record], ContainerExports):
 
     def _scan(self, start: int | None, stop: int | None, reverse: bool,
               whole: bool) -> Iterator[Record]:
-        step = lib.kiln_record_cursor_prev if reverse else lib.kiln_record_cursor_next
         cursor = self._open(stop if reverse else start)
         try:
             self._handle.loops[cursor] = self._number
-            while (record := self._step(step, cursor, whole)) is not None:
-                if record.id < (start or 0) or (stop is not None and record.id >= stop):
+            low, is_bounded = start or 0, start is not None or stop is not None
+            while (record := _record_step(self, cursor.pointer, reverse, whole)) is not None:
+                if is_bounded and (record.id < low or (stop is not None and record.id >= stop)):
                     return
                 yield record
         finally:
@@ -324,15 +331,6 @@ class Container(MutableMapping[int, Record], ContainerExports):
         if before is not None:
             check(lib.kiln_record_cursor_seek(cursor.pointer, unsigned(before), c.KILN_SEEK_BEFORE))
         return cursor
-
-    @reading
-    def _step(self, step: Any, cursor: Child, whole: bool) -> Record | None:
-        (record,), record_id = self._dictionary.records(1), ct.c_uint64()
-        if not self._has(step(cursor.pointer, ct.byref(record_id), record)):
-            return None
-        if not whole:
-            lib.kiln_record_clear(record)
-        return self._dictionary.decode(record, record_id.value)
 
     def __iter__(self) -> Iterator[int]:
         return (record.id for record in self._scan(None, None, False, False))
@@ -422,7 +420,7 @@ class Container(MutableMapping[int, Record], ContainerExports):
         """What set_defaults() has set."""
         record, = self._dictionary.records(1)
         check(lib.kiln_container_defaults(self._txn, self._number, record))
-        return self._dictionary.decode(record, 0)
+        return decode_record(self._dictionary, record, 0)
 
     @writing
     def rename(self, name: str) -> None:

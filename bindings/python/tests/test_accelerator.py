@@ -18,7 +18,7 @@ from typing import Any
 from unittest import mock
 
 import kiln
-from kiln import _accelerate, _library
+from kiln import _accelerate
 from support import Case
 
 
@@ -38,14 +38,6 @@ class SingleKeys(Case):
     def all_raise(self, kind: type[Exception], text: str, key: object = b"k") -> None:
         for operation in operations(self.coll):
             self.assertRaisesRegex(kind, text, operation, key)
-
-    def test_the_expected_path_is_taken(self) -> None:
-        names = "kiln_put", "kiln_get", "kiln_delete", "kiln_value_size"
-        spies = {name: mock.Mock(wraps=getattr(_library.lib, name)) for name in names}
-        with mock.patch.multiple(_library.lib, **spies):
-            for operation in operations(self.coll):
-                operation(b"k")
-        self.assertEqual([spy.called for spy in spies.values()], [False] * 4)
 
     def test_an_unusable_accelerator_is_ignored(self) -> None:
         with mock.patch.object(_accelerate, "_INTERFACE_VERSION", 0):

@@ -11,7 +11,7 @@ from array import array
 from pathlib import Path
 
 import kiln
-from kiln import _collections, _dictionary, _native, _sql
+from kiln import _collections, _native, _sql
 
 PACKAGE = Path(__file__).resolve().parents[1]
 
@@ -106,10 +106,6 @@ class Native(unittest.TestCase):
         self.assertLessEqual(set(re.findall(r"\bc\.(\w+)", code)), set(vars(_native)))
 
     def test_what_is_packed_by_hand(self):
-        item = _native.kiln_item.from_buffer_copy(_dictionary._ITEM.pack(1, 2, 3, -4, 5.5, 6, 7))
-        self.assertEqual(_dictionary._ITEM.size, ct.sizeof(item))
-        self.assertEqual((item.field, item.type, item.depth, item.integer, item.real,
-                          item.data.data, item.data.size), (1, 2, 3, -4, 5.5, 6, 7))
         self.assertEqual({array(_collections._SIZE_T).itemsize},
                          {struct.calcsize("P"), struct.calcsize("N")})
 
