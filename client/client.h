@@ -54,8 +54,9 @@ struct client_call {
     struct arrow_out *arrow;         /* as in struct batch, for a database in this process */
     struct client_cursor *cursor;    /* its request may open this (client_cursor.h); or NULL */
 
-    bool is_unserved; /* it has timed out, because no node has served it */
-    bool is_patient;  /* a schema change in progress restarts its timeout */
+    bool is_unserved;     /* it has timed out, because no node has served it */
+    bool is_patient;      /* a schema change in progress restarts its timeout */
+    uint32_t row_wait_ms; /* a transaction's wait for one row lock; 0: until the deadline */
 
     /* Unless the generation is 0, its words were built for this database.  The call then fails with
      * FTK_CONFLICT instead of taking the map of another that has the same name. */

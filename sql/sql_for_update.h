@@ -32,6 +32,9 @@ struct sql_for_update {
     const char *rowids[SQL_LOCKED_TABLES_MAX];
 };
 
+/* Is a comment meant as a clause, but spelled or placed so that it would lock nothing? */
+bool sql_for_update_is_mistaken(const char *text);
+
 /* `text` has SQL_FOR_UPDATE.  Release the plan before the session runs another text of the
  * program.  A view, a compound query, an aggregate or a random value prevents a probe. */
 void sql_for_update_plan(kiln_sql *sql, const char *text, struct sql_for_update *plan_out);

@@ -338,6 +338,19 @@ partitions_choose(const struct fetch *fetch, struct client_partitions *set)
     return false;
 }
 
+/* Does at most one key of the index part satisfy the match? */
+static bool
+fixes_part(const struct sql_match *match, const struct partition_index_part *part)
+{
+    const uint32_t collation = match->path.collation;
+
+    if (match->op != KILN_OP_EQ || match->path.count != 1 || part->path_count != 0)
+        return false;
+    if (match->path.fields[0] != part->field)
+        return false;
+    return collation == 0 || strcmp(kiln_transform_name(collation), part->transform) == 0;
+}
+
 /* The bits of the equalities that a filter has for all parts of a unique index; 0: it has none. */
 static uint32_t
 key_mask(const struct fetch *fetch, const struct sql_filter *filter)
@@ -353,11 +366,7 @@ key_mask(const struct fetch *fetch, const struct sql_filter *filter)
         for (uint32_t p = 0; fixed && p < index->part_count; p++) {
             fixed = false;
             for (uint32_t m = 0; m < filter->count && !fixed; m++) {
-                const struct sql_match *match = &filter->matches[m];
-
-                fixed = match->op == KILN_OP_EQ && match->path.count == 1 &&
-                        match->path.collation == 0 && index->parts[p].path_count == 0 &&
-                        match->path.fields[0] == index->parts[p].field;
+                fixed = fixes_part(&filter->matches[m], &index->parts[p]);
                 mask |= (uint32_t)fixed << m;
             }
         }

@@ -322,11 +322,13 @@ static ftk_status
 wait_pause(struct client_workspace *workspace, struct wait *wait, uint32_t ahead)
 {
     const struct client_locks *locks = workspace->kept.locks;
-    const uint64_t now_ms = client__now_ms();
+    const uint64_t now_ms = client__now_ms(), limit_ms = workspace->reading.call->row_wait_ms;
     ftk_status rc;
 
     if (wait->since_ms == 0)
         wait->since_ms = wait->renewed_ms = now_ms;
+    if (limit_ms != 0 && now_ms >= wait->since_ms + limit_ms)
+        return FTK_TIMEOUT;
     const bool has_news =
         locks->label != wait->published_label && now_ms >= wait->since_ms + PUBLISH_MS;
 

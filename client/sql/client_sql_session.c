@@ -21,6 +21,7 @@
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_page.h"
+#include "sql/sql_for_update.h"
 
 enum {
     REPLY_MS = 10000,     /* a node that works replies every second */
@@ -633,6 +634,7 @@ partitioned_run(kiln_client_session *session, kiln_reply **reply_out)
                                 ? session->wait_ms
                                 : client->timeout_ms);
     session->call.is_patient = due_ms_of(session) == UINT64_MAX;
+    session->call.row_wait_ms = session->wait_ms;
     rc = client_sql_session_run(session->partitioned, &session->call, &request, reply_out);
     client__map_release(&session->call);
 out:
@@ -694,6 +696,11 @@ call_run(kiln_client_session *session, const char *text, const kiln_item *parame
     if (strlen(text) > KILN_SQL_UNTRUSTED_TEXT_MAX)
         FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the statement exceeds the limit of %d bytes",
                          KILN_SQL_UNTRUSTED_TEXT_MAX));
+    if (sql_for_update_is_mistaken(text))
+        FTK_TRY(FTK_FAIL(FTK_INVALID,
+                         "a locking clause is misspelled or misplaced; write exactly %s after the "
+                         "SELECT and before its semicolon, and its options in the same form",
+                         SQL_FOR_UPDATE));
     if (session->is_script)
         FTK_TRY(preamble_add(session, &text));
     call_plan(session, text);

@@ -10,6 +10,67 @@
 #define NOWAIT "/* kiln: NOWAIT */"
 #define SKIP_LOCKED "/* kiln: SKIP LOCKED */"
 #define OF "/* kiln: OF "
+#define FOR_SHARE "/* kiln: FOR SHARE */"
+#define PREFIX "kiln:"
+
+/* ---- the spelling ---- */
+
+static bool
+starts_with(const char *text, const char *start)
+{
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+/* `prefix` is a PREFIX in a comment, in any letter case. */
+static bool
+is_clause(const char *prefix)
+{
+    static const char *const words[] = {"FOR", "NOWAIT", "SKIP", "OF", NULL};
+
+    return sql_token_among(sql_token_at(prefix + strlen(PREFIX)), words);
+}
+
+/* The clauses among the comments from `start` to `end` must begin with FOR. */
+static bool
+clauses_are_exact(const char *start, const char *end, bool follows_token)
+{
+    const size_t opening = strlen("/* ");
+    bool has_for = false;
+
+    for (const char *at = start; at < end; at++) {
+        if (sqlite3_strnicmp(at, PREFIX, strlen(PREFIX)) != 0 || !is_clause(at))
+            continue;
+        if (!follows_token || at < start + opening)
+            return false;
+        const char *comment = at - opening;
+
+        if (starts_with(comment, SQL_FOR_UPDATE) || starts_with(comment, FOR_SHARE))
+            has_for = true;
+        else if (!has_for)
+            return false;
+        else if (!starts_with(comment, NOWAIT) && !starts_with(comment, SKIP_LOCKED) &&
+                 !starts_with(comment, OF))
+            return false;
+    }
+    return true;
+}
+
+bool
+sql_for_update_is_mistaken(const char *text)
+{
+    bool follows_token = false;
+
+    if (!sql_contains(text, PREFIX))
+        return false;
+    for (struct sql_token next = sql_token_at(text);; next = sql_token_at(text)) {
+        if (!clauses_are_exact(text, next.text, follows_token))
+            return true;
+        if (next.kind == SQL_END)
+            return false;
+        follows_token = !sql_token_is(next, ";");
+        text = next.text + next.size;
+    }
+}
 
 /* ---- the plan ---- */
 

@@ -50,6 +50,8 @@ class RemoteStatement:
 
     def __init__(self, sql: str) -> None:
         self.encoded, verb, self.kind, _ = parse(sql)
+        if "kiln:" in sql.lower():  # the client refuses a locking clause after the semicolon
+            self.encoded = sql.encode()
         # The values are counted before a node compiles the text, and that would hide this error.
         if has_part(self.encoded, c.KILN_PART_FORMATS):
             raise failure(c.KILN_INVALID, 'near "%": syntax error')

@@ -43,7 +43,7 @@ class Helpers:
 
     def assert_settles(self, names):
         for _ in range(600):
-            if PROVISIONAL not in self.status():
+            if not any(word in self.status() for word in (PROVISIONAL, "building")):
                 break
             time.sleep(0.1)
         self.assertNotRegex(self.status(), r"kiln\$build|building|failed")
@@ -272,6 +272,17 @@ class Partitions(Helpers, OneNode):
         self.check_a_duplicate()
         self.client.sql("ALTER TABLE t ADD m; CREATE INDEX j ON t(m)")
         self.assertNotIn("building", self.status())
+
+    def test_an_alter_during_the_build_leaves_one_schema(self):
+        pool, db = self.enterContext(ThreadPoolExecutor(1)), self.connect()
+        future = pool.submit(db.execute, "CREATE INDEX i ON t(n)")
+        while not future.done() and not self.builds():
+            pass
+        self.client.sql("ALTER TABLE t RENAME n TO m")
+        self.assertFalse(self.builds())
+        future.result()
+        self.assert_settles(["i"])
+        self.assertEqual(db.execute("SELECT id FROM t WHERE m = -7").fetchall(), [(7,)])
 
     def test_duplicates_in_one_partition(self):
         db = self.connect()

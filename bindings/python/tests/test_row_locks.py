@@ -179,7 +179,9 @@ class Both:
         self.assertEqual(run(self.a, "SELECT count(*), min(n), max(n) FROM tags"), [(16, 4, 4)])
 
     def test_for_update_locks_a_unique_value_that_no_row_has(self):
+        self.client.sql("CREATE TABLE users(mail TEXT COLLATE NOCASE UNIQUE, n DEFAULT 1)")
         for lookup, insert in [("tags WHERE name = 'x'", "tags(name) VALUES ('x')"),
+                               ("users WHERE mail = 'Ann'", "users(mail) VALUES ('aNN')"),
                                ("teams WHERE id = 7", "teams VALUES (7, 1)")]:
             query = f"BEGIN; SELECT n FROM {lookup}{FOR_UPDATE}"
             self.assertEqual(run(self.a, query), [])
@@ -187,6 +189,26 @@ class Both:
             run(self.a, f"INSERT INTO {insert}; COMMIT")
             self.assertEqual(waiter.result(), [(1,)])
             self.b.commit()
+
+    def test_a_wait_in_a_transaction_ends_at_the_timeout(self):
+        run(self.a, f"BEGIN; {job(1)}")
+        db = self.connect(0.05)
+        db.execute("BEGIN")
+        waiter = self.pool.submit(db.execute, job(1))
+        self.assertRegex(str(waiter.exception(20)), "locked")
+
+    def test_a_clause_that_would_lock_nothing_is_refused(self):
+        for clause in (";" + FOR_UPDATE, FOR_UPDATE.lower(), " /*kiln: FOR UPDATE*/",
+                       " -- kiln: FOR UPDATE", FOR_UPDATE + " /* kiln: SKIP  LOCKED */",
+                       " /* kiln: NOWAIT */", FOR_UPDATE + "; /* kiln: NOWAIT */"):
+            with self.subTest(clause):
+                self.a.execute("BEGIN")
+                self.assertRaisesRegex(sqlite3.Error, "FOR UPDATE", self.a.execute, job(1, clause))
+                self.a.rollback()
+        self.a.execute("BEGIN")
+        for clause in " /* kiln: a remark */", " AND '/* kiln: nowait */' != ''", FOR_UPDATE + ";":
+            self.assertEqual(self.a.execute(job(1, clause)).fetchall(), [(0,)])
+        self.assertEqual(self.locked(), [1])
 
     def test_a_lookup_in_begin_immediate_only_delays_others(self):
         for db in self.a, self.b:
