@@ -495,9 +495,9 @@ checkpointer_run(struct checkpointer *self, bool forced)
 }
 
 ftk_status
-checkpointer_run_here(struct checkpointer *self)
+checkpointer_run_here(struct checkpointer *self, bool forced)
 {
-    return run(self, false, true, NULL, NULL);
+    return run(self, forced, true, NULL, NULL);
 }
 
 ftk_status

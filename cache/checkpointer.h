@@ -83,7 +83,7 @@ void checkpointer_kick(struct checkpointer *checkpointer);
  * final. */
 ftk_status checkpointer_run(struct checkpointer *checkpointer, bool forced);
 /* The same on the caller's thread, which saves starting one. */
-ftk_status checkpointer_run_here(struct checkpointer *checkpointer);
+ftk_status checkpointer_run_here(struct checkpointer *checkpointer, bool forced);
 /* The same, but `check` is polled during the wait.  Its error ends the wait, not the checkpoint. */
 ftk_status checkpointer_run_polling(struct checkpointer *checkpointer, bool forced,
                                     ftk_status (*check)(void *context), void *context);

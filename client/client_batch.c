@@ -234,7 +234,7 @@ kiln_client_batch_delete(kiln_client_batch *batch, const char *container, uint64
     return by_id_add(batch, "DELETE", container, id, NULL);
 }
 
-/* ---- LOAD: docs/reference/commands.md has its bytes ---- */
+/* ---- LOAD: docs/internals/wire.md has its bytes ---- */
 
 static ftk_status
 item_write(kiln_client_batch *batch, const kiln_item *item)

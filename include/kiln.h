@@ -186,7 +186,7 @@ typedef struct kiln_options {
                                    <path>/rfl.  The database remembers it: later opens need not say
                                    it, and another one is KILN_INVALID.  A copy of the database
                                    names the same log: KILN_INUSE while the other one is open, and
-                                   KILN_FOREIGN when the other one has been open for writing since
+                                   KILN_FOREIGN when the other one has been written since
                                    this one was (KILN_LOG_MOVED, KILN_WITHOUT_LOG) */
     uint32_t rfl_segment_bytes; /* at least 2 MiB; a log begins with smaller ones.  By default they
                                    follow the size of the database, up to 64 MiB */
@@ -294,6 +294,9 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  *
  * A database of data format 1 is converted: permanently by an open for writing, which needs space
  * for a second copy, and in memory by KILN_OPEN_READONLY.  KILN_SECONDARY returns KILN_VERSION.
+ *
+ * After a clean close, the open syncs nothing, and neither does a close without a write.  The first
+ * write does those syncs, and has their errors.
  *
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,

@@ -327,8 +327,8 @@ KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine
  * thread at a time.  Of `call`, KILN_CLIENT_WRITE allows writes, and timeout_ms limits each wait
  * for the writer lock.  A database in the process has kiln_sql_open instead.
  *
- * On a partitioned database the client holds the transaction, and takes no lock.  A statement or
- * the COMMIT returns KILN_CONFLICT if something that the transaction has read has changed.
+ * On a partitioned database the client holds the transaction, and locks only rows.  A statement
+ * or the COMMIT returns KILN_CONFLICT if something that the transaction has read has changed.
  *
  * errors: KILN_NOTFOUND, KILN_UNSUPPORTED (the database is in the process).
  */

@@ -54,6 +54,7 @@ struct rfl_options {
     bool read_only;          /* no append, no repair; works on a read-only file system */
     bool background;         /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */
+    bool names_later;        /* the owner calls rfl_names_sync before it appends or replays */
     bool allow_short;        /* a log that is missing, or ends before lsn_start, is begun anew at
                                    lsn_start: the owner has everything below elsewhere */
     bool accept_loss;        /* a log that ends before its watermark is opened as far as it goes */
@@ -144,6 +145,11 @@ ftk_status rfl_remove(const struct rfl_options *options, struct rfl_removal *rem
 
 /* Are there segments of a log in the directory, whoever's?  Nothing is changed. */
 ftk_status rfl_is_in(struct ftk_dir *dir, bool *there_out);
+
+/* Make the names of the directory and of its files durable.  An open does, unless `names_later`. */
+ftk_status rfl_names_sync(struct rfl_log *log);
+/* A writable log has no record of the owner after lsn_start. */
+bool rfl_is_empty(struct rfl_log *log);
 
 /* The log's fencing token, 0: none.  Set, before the first append: durable when this returns. */
 uint64_t rfl_fence(const struct rfl_log *log);

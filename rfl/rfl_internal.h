@@ -157,7 +157,7 @@ struct rfl_log {
     uint32_t spare_segments;
     uint64_t lazy_ns;
     bool proportional;
-    bool read_only;
+    bool read_only, names_later;
     bool background;
     bool may_be_covered;
     bool archiving; /* segments leave through `archive` alone; without it none does */
@@ -304,8 +304,6 @@ uint64_t rfl__offset(const struct rfl__segment *segment, uint64_t lsn);
 ftk_status rfl__name_path(const char *dir, uint64_t number, const char *suffix, char **path_out);
 /* Number of a name with this suffix; false when it is not one. */
 bool rfl__name_parse(const char *name, const char *suffix, uint64_t *number_out);
-/* Make the names in the log's directory durable, and its own. */
-ftk_status rfl__names_sync(struct rfl_log *log);
 void rfl__segment_free(struct rfl__segment *segment); /* closes its file; NULL is fine */
 void rfl__spare_free(struct rfl__spare *spare);
 /* Open the log's directory, keep others out, read the fencing token (rfl_home.c). */

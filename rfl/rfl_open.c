@@ -269,7 +269,7 @@ log_create(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_
     if (options->begun != NULL)
         *options->begun = rc == FTK_OK || number_is_taken(log, number);
     if (rc == FTK_OK)
-        rc = rfl__names_sync(log); /* of the directory itself */
+        rc = rfl_names_sync(log); /* of the directory itself */
     end->tail = log->oldest;
     end->lsn = lsn_start;
     end->lsn_sure = lsn_start;
@@ -573,6 +573,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
         (options->lazy_ms != 0 ? options->lazy_ms : RFL_LAZY_MS_DEFAULT) * UINT64_C(1000000);
     log->proportional = options->proportional;
     log->read_only = options->read_only;
+    log->names_later = options->names_later;
     log->background = options->background && !options->read_only;
     log->mapped.allowed = options->mapped && log->background;
     log->salt = options->salt_start;
@@ -650,7 +651,7 @@ rfl_make_room(const struct rfl_options *options)
     else if (rc == FTK_NOTFOUND)
         rc = rfl__segment_first_room(log);
     if (rc == FTK_OK)
-        rc = rfl__names_sync(log);
+        rc = rfl_names_sync(log);
 out:
     rfl__log_free(log);
     return rc;
@@ -765,6 +766,18 @@ ftk_status
 rfl_abandon(struct rfl_log *log)
 {
     return log_close(log, false);
+}
+
+bool
+rfl_is_empty(struct rfl_log *log)
+{
+    bool is_empty;
+
+    FTK_ASSERT(!log->read_only);
+    ftk_mutex_lock(&log->mutex);
+    is_empty = log->lsn_owned == 0;
+    ftk_mutex_unlock(&log->mutex);
+    return is_empty;
 }
 
 void

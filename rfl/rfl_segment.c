@@ -169,7 +169,7 @@ rfl__dir_sync(struct rfl_log *log)
 }
 
 ftk_status
-rfl__names_sync(struct rfl_log *log)
+rfl_names_sync(struct rfl_log *log)
 {
     ftk_status rc = ftk_dir_sync(log->home);
 
@@ -388,8 +388,8 @@ rfl__segments_load(struct rfl_log *log, uint64_t lsn_start)
     log->file_number_next = 1;
     FTK_TRY(ftk_dir_list(log->home, list_each, &list));
     /* What a dead process renamed is not for good yet: rule 5. */
-    if (!log->read_only && list.count + list.other_count > 0)
-        FTK_TRY(rfl__names_sync(log));
+    if (!log->read_only && !log->names_later && list.count + list.other_count > 0)
+        FTK_TRY(rfl_names_sync(log));
     /* Segments first: in the directory of another database's log nothing is touched. */
     if (list.count > 0) {
         qsort(list.numbers, list.count, sizeof(*list.numbers), ftk_u64_order);

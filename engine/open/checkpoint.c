@@ -110,7 +110,11 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
     ftk_status rc;
 
     *due_out = false;
+    if (!forced && db_is_unwritten(db))
+        return FTK_OK;
     rc = db_check_failed(db);
+    if (rc == FTK_OK)
+        rc = db_write_prepare(db);
     if (rc == FTK_OK && db->sink != NULL)
         rc = db->sink->ops->checkpoint(db, false);
     if (rc == FTK_OK && db->log != NULL) /* after an error here, the checkpoint is tried again */

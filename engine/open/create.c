@@ -107,7 +107,7 @@ creation_begin(kiln_db *db, struct header *header)
     FTK_TRY(db_storage_open(db, header));
     if (db->filling != NULL)
         FTK_TRY(db->filling->replay(db->filling->context, db));
-    FTK_TRY(checkpointer_run(db->checkpointer, true));
+    FTK_TRY(checkpointer_run_here(db->checkpointer, true));
     db_storage_close(db);
     if (db->filling != NULL)
         rc = db->filling->end(db->filling->context, db);

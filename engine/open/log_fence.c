@@ -3,8 +3,8 @@
  * engine/open/log_fence.c -- two copies of a database do not go on with one log.
  *
  * A copy of the database's directory may name the same log, with the same identity: one that lies
- * elsewhere, or is linked or mounted there.  Whoever is opened first may have it; the other one
- * would find commits in it that are not his, or miss some of his own.  So each open for writing
+ * elsewhere, or is linked or mounted there.  Whichever writes first may have it; the other one
+ * would find commits in it that are not his, or miss some of his own.  So each open that writes
  * gives the log a new fencing token (a random number), and remembers it in the file "lock":
  *
  *   1. the log's token is on its device;
@@ -12,7 +12,7 @@
  *   3. the log gets that.
  *
  * After a crash at any point the log has a token that the database remembers.  A copy remembers
- * what its original did when it was made: as soon as one of them is opened, the log's token is one
+ * what its original did when it was made: as soon as one of them writes, the log's token is one
  * that the other has never seen, and rfl_open refuses him before anything is read or changed.  A
  * lock file or a token that is missing refuses nobody.
  */
@@ -62,7 +62,7 @@ log_fence(kiln_db *db, bool making)
     ftk_status rc;
 
     FTK_ASSERT(!db->read_only && db->lock_file != NULL);
-    FTK_TRY(log_was_closed(db, &closed));
+    (void)log_was_closed(db, &closed); /* a note that cannot be read only costs a sync */
     ftk_random_system(&next, sizeof(next));
     next |= 1; /* 0: none */
     if (next == before)

@@ -18,6 +18,7 @@
 #include "engine/maintain/warm.h"
 #include "engine/maintain/worker.h"
 #include "engine/open/durable_pin.h"
+#include "engine/open/first_write.h"
 #include "engine/open/keys.h"
 #include "engine/open/marked_pages.h"
 #include "engine/open/monitor_door.h"
@@ -531,20 +532,21 @@ open_data(kiln_db *db)
         if (rc == FTK_OK && !db->read_only)
             rc = creation_forget(db);
     }
-    if (rc == FTK_OK && !db->read_only)
-        rc = db_names_sync(db);
     return rc;
 }
 
-/* The header could be read; before anything is built on it, it is on the device (rule 6). */
+/* Before anything is built on the header, it and its name are on the device (rule 6). */
 static ftk_status
 header_secure(kiln_db *db, const struct header *header, bool whole)
 {
     bool settled = false;
     ftk_status rc = FTK_OK;
 
-    if (db->read_only || db->made)
+    if (db->read_only || db->defers_writes)
         return FTK_OK;
+    FTK_TRY(db_names_sync(db));
+    if (db->made)
+        goto out;
     FTK_TRY(header_was_settled(db, &settled));
     if (settled && whole)
         goto out;
@@ -595,6 +597,20 @@ db_open_end(kiln_db *db)
     upkeep_begin(db);
 }
 
+/* A log with commits contradicts the close note, and is replayed like any other. */
+static ftk_status
+log_claim(kiln_db *db)
+{
+    if (db->read_only || db->unnamed)
+        return FTK_OK;
+    if (db->log == NULL)
+        return creation_note_end(db);
+    if (!db->defers_writes)
+        return log_fence(db, false);
+    db->defers_writes = rfl_is_empty(db->log);
+    return db->defers_writes ? FTK_OK : first_write_prepare(db);
+}
+
 /* The log, and what it has beyond the header.  From here on the log may grow. */
 static ftk_status
 open_log(kiln_db *db, struct header *header)
@@ -609,12 +625,13 @@ open_log(kiln_db *db, struct header *header)
         FTK_TRY(db_host.match(db));
     if (db->checkpoint == checkpoint)
         FTK_TRY(header_update(db, header));
-    if (!db->read_only && !db->unnamed)
-        FTK_TRY(db->log != NULL ? log_fence(db, false) : creation_note_end(db));
+    FTK_TRY(log_claim(db));
     if (db->log != NULL && early_begin(db, db_open_end))
         goto out;
     if (db->log != NULL)
         FTK_TRY(recovery_run(db));
+    if (db->defers_writes)
+        first_write_defer(db);
     grower_begin(db); /* before the host, whose thread writes at once */
     if (db->may_share)
         FTK_TRY(db_host.begin(db));
@@ -724,6 +741,8 @@ open_primary(kiln_db *db)
     FTK_TRY(open_data(db));
     rc = header_find(db, &header, &whole);
     if (rc == FTK_VERSION && db->options.secret == NULL) {
+        if (!db->read_only)
+            FTK_TRY(db_names_sync(db));
         FTK_TRY(upgrade_begin(db, &upgrading));
         FTK_TRY(db_buffers_open(db));
         FTK_TRY(open_data(db));
@@ -736,6 +755,7 @@ open_primary(kiln_db *db)
     db_header_adopt(db, &header);
     FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(guests_find(db));
+    db->defers_writes = !upgrading && first_write_may_wait(db, &header, whole);
     FTK_TRY(header_secure(db, &header, whole));
     FTK_TRY(db_storage_open(db, &header));
     if (db->tenure != NULL)
@@ -803,6 +823,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
+    ftk_mutex_release(&db->first_write_mutex);
     ftk_mutex_release(&db->slabs.mutex);
     compress_db_free(db);
     ftk_cond_release(&db->early.lookup_ended);
@@ -854,6 +875,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
+    ftk_mutex_init(&db->first_write_mutex);
     ftk_mutex_init(&db->compression.mutex);
     ftk_mutex_init(&db->slabs.mutex);
     ftk_cond_init(&db->early.lookup_ended);
@@ -959,11 +981,11 @@ db_close(kiln_db *db)
         db_host.admit(db); /* a reader that arrives does not wait for the checkpoint */
         rc = compact_at_close(db);
         has_guests = db_host.leave(db);
-        if (rc == FTK_OK && !has_guests && !compact_close_is_awaited(db))
+        if (rc == FTK_OK && !has_guests && !db_is_unwritten(db) && !compact_close_is_awaited(db))
             rc = log_shrink(db);
         if (rc == FTK_OK)
             warm_file_write(db);
-        if (rc == FTK_OK && db->log != NULL) {
+        if (rc == FTK_OK && db->log != NULL && !db_is_unwritten(db)) {
             rc = rfl_close(db->log);
             db->log = NULL;
             if (rc == FTK_OK)

@@ -6,6 +6,7 @@
 #include "engine/maintain/compact.h"
 #include "engine/maintain/idle.h"
 #include "engine/maintain/worker.h"
+#include "engine/open/log_place.h"
 #include "engine/open/marked_pages.h"
 #include "ftk/lease.h"
 #include "ftk/origin.h"
@@ -156,7 +157,7 @@ pages_secure(kiln_db *db, struct suspension *suspension)
     ftk_status rc = FTK_OK;
 
     if (db_published_id(db) != db->newest.id || db_suspension_needs_checkpoint(db))
-        rc = checkpointer_run_here(db->checkpointer);
+        rc = checkpointer_run_here(db->checkpointer, false);
     if (rc != FTK_OK)
         return rc;
     if (db->durable_id == db->newest.id && cache_dirty_bytes(db->cache) > 0)
@@ -164,6 +165,15 @@ pages_secure(kiln_db *db, struct suspension *suspension)
     FTK_ASSERT(db->durable_id == db->newest.id || !atomic_load(&db->wrote_early));
     FTK_ASSERT(db_published_id(db) == db->newest.id);
     return marks_set(db, false, suspension);
+}
+
+/* Without a ring it never resumes.  The close note then spares the next reader a recovery. */
+static bool
+is_left_complete(kiln_db *db)
+{
+    if (db_has_host(db) || atomic_load(&db->failed) != FTK_OK)
+        return false;
+    return db->durable_id == db->newest.id && db->durable_coll_next == db->newest.coll_next;
 }
 
 ftk_status
@@ -187,6 +197,8 @@ db_suspend(kiln_db *db, struct suspension *suspension_out)
     compact_owed_record(db);
     space_grower_end(db->space);
     rfl_suspend(db->log);
+    if (is_left_complete(db))
+        close_note_write(db);
     suspension_out->data_stamp = ftk_name_stamp(db->dir, DATA_FILE);
     ftk_lease_suspend(db->lock_file);
     locks_release(db);

@@ -2,7 +2,7 @@
 /*
  * engine/share/guest_alone.h -- a handle reads while no process has a ring.
  *
- * Such a handle is *alone*.  Every open for writing stores a new fencing token in the file "lock"
+ * Such a handle is *alone*.  Every open that writes stores a new fencing token in the file "lock"
  * before it changes a page or commits.  So a view is valid while that file has the view's token.
  *
  * A handle that is alone at its open is *brief* at first.  It has no keeper, and so no thread.

@@ -252,6 +252,7 @@ struct kiln_db {
     struct ftk_file *model; /* db_environment.model; looked at by the creation alone */
     uint32_t withheld;      /* db_environment.withheld */
     bool made;              /* by this open: it is a database when that succeeds */
+    bool defers_writes;     /* its open may use first_write_defer (engine/open/first_write.h) */
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
     enum ftk_aio_kind aio_kind;
@@ -269,6 +270,10 @@ struct kiln_db {
     uint64_t lsn_vacated;        /* of its open: see db_host_ops.vacated */
     bool may_share;              /* it was opened by kiln_open, and may get a host */
     bool overlay;                /* engine/open/overlay.h; it is `read_only` too */
+
+    /* Not NULL: this must succeed before the database writes (engine/open/first_write.h). */
+    _Atomic(ftk_status (*)(kiln_db *db)) first_write;
+    struct ftk_mutex first_write_mutex;
 
     struct alone *alone; /* of a guest's handle: engine/share/guest_alone.h */
     struct db_hold hold;
@@ -532,6 +537,22 @@ ftk_status db_check_canceled(kiln_db *db);
 ftk_status db_check_interrupted(kiln_db *db);
 /* checkpointer_run, with a wait that db_check_interrupted can end. */
 ftk_status db_checkpoint_interruptible(kiln_db *db, bool forced);
+
+/* The open has deferred its preparations for writing, and nothing has needed them yet. */
+static inline bool
+db_is_unwritten(kiln_db *db)
+{
+    return atomic_load(&db->first_write) != NULL;
+}
+
+/* Each way to the writer lock calls this first, and so has its errors: those of a write or sync. */
+static inline ftk_status
+db_write_prepare(kiln_db *db)
+{
+    ftk_status (*const prepare)(kiln_db *db) = atomic_load(&db->first_write);
+
+    return FTK_LIKELY(prepare == NULL) ? FTK_OK : prepare(db);
+}
 
 /* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT, but not for one who has
  * nothing before him but the thread for tasks and the guest; FTK_CANCELED (dismissed, or

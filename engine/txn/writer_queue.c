@@ -458,7 +458,10 @@ ftk_status
 db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 {
     const uint32_t thread = ftk_thread_id();
+    const ftk_status prepared = db_write_prepare(db);
 
+    if (prepared != FTK_OK)
+        return prepared;
     ftk_spin_lock(&db->queue_mutex);
     const bool guest = db->queue_guest == thread;
     db->queue_asked++;
@@ -501,7 +504,10 @@ ftk_status
 db_writer_lock_background(kiln_db *db, const _Atomic bool *ending)
 {
     struct writer_wait wait = {.worker = true, .processor = -1};
+    const ftk_status prepared = db_write_prepare(db);
 
+    if (prepared != FTK_OK)
+        return prepared;
     ftk_cond_init(&wait.cond);
     ftk_mutex_lock(&db->queue_mutex);
     wait.ticket = db->queue_asked;

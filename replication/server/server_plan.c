@@ -2,7 +2,7 @@
 /*
  * replication/server/server_plan.c -- KILN.CLUSTER PLAN: show or change where copies should be.
  *
- * Every form replies with the resulting plan, as lines of text (docs/reference/commands.md).  A
+ * Every form replies with the resulting plan, as lines of text (docs/internals/wire.md).  A
  * change replies once it is in the catalog, without waiting for its moves.
  */
 #include <inttypes.h>

@@ -12,7 +12,7 @@
 struct utils_plan_node {
     uint64_t id, weight, draining, embedded, copies, planned, repair_in_ms;
     char zone[UTILS_PLAN_NAME_BYTES];
-    char repair[16]; /* empty unless the node is down; see docs/reference/commands.md */
+    char repair[16]; /* empty unless the node is down; see docs/internals/wire.md */
 };
 
 struct utils_plan_database {

@@ -170,7 +170,8 @@ engine_check(kiln_db *db)
     if (db->guest != NULL) /* the handle has no space map of its own */
         return;
     /* Keep merges out.  If this fails, the test itself holds the writer lock. */
-    const bool locked = db_writer_lock(db, 0) == FTK_OK;
+    const bool may_merge = !db->manual || !db_is_unwritten(db);
+    const bool locked = may_merge && db_writer_lock(db, 0) == FTK_OK;
     const char *fault = space_check(db->space);
     if (locked)
         db_writer_unlock(db);

@@ -427,13 +427,12 @@ new_log_is_known_after_a_failed_sync_and_a_power_cut(void)
 static void
 note_of_an_earlier_close_does_not_count(void)
 {
-    for (int committed = 0; committed < 3; committed++) {
+    for (int committed = 1; committed < 3; committed++) {
         struct simdisk *disk = disk_with(NULL, true);
         kiln_db *db = NULL;
 
         OK(try_open(disk, "/db", 0, NULL, &db));
-        if (committed >= 1)
-            commit(db, "c");
+        commit(db, "c");
         if (committed == 2)
             OK(kiln_checkpoint(db));
         simdisk_crash_as(disk, SIMDISK_NONE, test_seed());
@@ -555,11 +554,13 @@ close_that_cannot_leave_a_note_is_a_close(void)
     OK(kiln_checkpoint(db));
     OK(kiln_close(db));
     db = engine_open(disk, 0);
+    commit(db, "b");
     syncs = simdisk_count(disk, SIMDISK_SYNC);
     OK(kiln_close(db));
     syncs = simdisk_count(disk, SIMDISK_SYNC) - syncs;
     CHECK(syncs > 0);
     db = engine_open(disk, 0);
+    commit(db, "c");
     simdisk_fail(disk, SIMDISK_SYNC, syncs, 1, EIO); /* the note's is the last */
     CHECK_OK(kiln_close(db));
     simdisk_fail_clear(disk);
@@ -878,8 +879,7 @@ of_two_copies_of_a_half_made_database_the_first_has_the_log(void)
     CHECK(step > 10);
 }
 
-/* Whoever is opened first has what was in the log of one that was killed; the other one is refused,
- * were it only looked at and closed, and harms nothing. */
+/* The copy that writes first keeps the log.  The other one is refused, and harms nothing. */
 static void
 of_two_copies_the_first_has_the_log(void)
 {
@@ -891,7 +891,9 @@ of_two_copies_the_first_has_the_log(void)
             kiln_db *db = NULL;
             expect_at(disk, order[i][0], KILN_OPEN_READONLY, NULL, "a b");
             expect_at(disk, order[i][1], KILN_OPEN_READONLY, NULL, "a b"); /* takes nothing */
-            expect_at(disk, order[i][0], 0, NULL, "a b");
+            OK(try_open(disk, order[i][0], 0, NULL, &db));
+            commit(db, "c");
+            OK(kiln_close(db));
             STATUS(try_open(disk, order[i][1], 0, NULL, &db), KILN_FOREIGN);
             STATUS(try_open(disk, order[i][1], KILN_OPEN_READONLY, NULL, &db), KILN_FOREIGN);
             expect_at(disk, order[i][0], 0, NULL, "a b");
@@ -911,10 +913,8 @@ an_open_that_fails_keeps_its_log(void)
         struct simdisk *disk = disk_with("/log", n % 2 == 0);
         kiln_db *db = NULL;
         simdisk_fail(disk, SIMDISK_WRITE | SIMDISK_SYNC, n, 1, EIO);
-        if (try_open(disk, "/db", 0, NULL, &db) == KILN_OK)
-            db_abandon(db);
-        else
-            failed++;
+        failed += try_open(disk, "/db", 0, NULL, &db) != KILN_OK || db_write_prepare(db) != FTK_OK;
+        db_abandon(db);
         met = simdisk_failed(disk) > 0;
         simdisk_fail_clear(disk);
         if (n % 3 != 0) /* and once the device has what the next open found */

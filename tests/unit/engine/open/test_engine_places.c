@@ -628,14 +628,15 @@ directory_that_cannot_be_synced_is_an_error(void)
     OK(kiln_close(db));
     syncs = simdisk_count(disk, SIMDISK_SYNC_DIR);
     db = engine_open(disk, 0);
+    OK(db_write_prepare(db));
     syncs = simdisk_count(disk, SIMDISK_SYNC_DIR) - syncs;
     OK(kiln_close(db));
     CHECK(syncs >= 2); /* the database's name, and the names in it */
-    options.flags = 0;
     for (uint64_t i = 1; i <= syncs; i++) {
         simdisk_fail(disk, SIMDISK_SYNC_DIR, i, 1, EACCES);
-        CHECK_MSG(engine_try_open(disk, &options, &db) != FTK_OK, "sync %d of %d", (int)i,
-                  (int)syncs);
+        db = engine_open(disk, 0);
+        CHECK_MSG(db_write_prepare(db) != FTK_OK, "sync %d of %d", (int)i, (int)syncs);
+        db_abandon(db);
         simdisk_fail_clear(disk);
     }
     options.flags = KILN_OPEN_READONLY; /* that syncs nothing */

@@ -504,29 +504,6 @@ a_failed_sync_and_a_power_cut_in_the_next_open_leave_a_header(void)
     }
 }
 
-/* A database that was closed is opened without writing its header or its log: what is written is
- * the note of the close, which is struck out, and who has the log now. */
-static void
-a_closed_database_is_opened_with_two_writes(void)
-{
-    static struct model model;
-    struct ftk_random random;
-    uint64_t writes, syncs;
-    kiln_db *db;
-
-    model_begin(&model, &random, 1);
-    db = open_and_compare(&model, "new");
-    work(db, &model, 20);
-    OK(kiln_close(db));
-    writes = simdisk_count(model.disk, SIMDISK_WRITE);
-    syncs = simdisk_count(model.disk, SIMDISK_SYNC);
-    db = open_and_compare(&model, "reopened");
-    CHECK_EQ(simdisk_count(model.disk, SIMDISK_WRITE), writes + 2);
-    CHECK_EQ(simdisk_count(model.disk, SIMDISK_SYNC), syncs + 2);
-    OK(kiln_close(db));
-    simdisk_free(model.disk);
-}
-
 /* ---- by chance ---- */
 
 static unsigned
@@ -623,6 +600,5 @@ TEST_MAIN("engine_reopen", TEST(each_sync_of_a_checkpoint_fails_before_a_reopeni
           TEST(each_sync_of_a_creation_fails_before_another),
           TEST(each_sync_of_a_close_fails_before_a_reopening),
           TEST(a_failed_sync_and_a_power_cut_in_the_next_open_leave_a_header),
-          TEST(a_closed_database_is_opened_with_two_writes),
           TEST(lives_with_failed_syncs_and_reopening_keep_what_was_promised),
           TEST(number_of_a_collection_that_was_aborted_is_not_given_again))

@@ -217,6 +217,27 @@ an_owner_without_a_ring_yields_to_arrivals(void)
 }
 
 static void
+idle_without_ring(void)
+{
+    kiln_db *db;
+
+    closed_database_make();
+    ballast_fill();
+    db = open_guest(0);
+    MUST(store_try(db, 0, 7, 8, KILN_OS));
+    INSIST(!file_exists(RING_FILE));
+    AWAIT(atomic_load(&db->guest->tenure) == NULL);
+    INSIST(load(db, 0) == 7 && !is_owner(db));
+    MUST(kiln_close(db));
+}
+
+static void
+a_read_after_an_idle_owner_without_a_ring_recovers_nothing(void)
+{
+    scenario_run(idle_without_ring);
+}
+
+static void
 rewriter_body(void)
 {
     kiln_db *db;
@@ -579,6 +600,7 @@ TEST_MAIN("share_full_disk", TEST(concurrent_transactions_store_all_or_nothing),
           TEST(processes_take_turns_without_space_for_a_ring),
           TEST(an_owner_without_a_ring_yields_to_arrivals), TEST(a_later_process_reads_and_deletes),
           TEST(no_commit_stays_in_memory_without_a_ring),
+          TEST(a_read_after_an_idle_owner_without_a_ring_recovers_nothing),
           TEST(a_busy_writer_without_a_ring_leaves_turns_to_others),
           TEST(a_guest_takes_over_to_delete), TEST(a_busy_writer_does_not_keep_the_freed_space),
           TEST(a_busy_reader_neither_fails_nor_keeps_the_freed_space))
