@@ -5,8 +5,9 @@
 
 const {isPromise} = require('node:util').types;
 const {isMainThread} = require('node:worker_threads');
-const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
+const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known, checkedName} =
     require('./kiln_native.js');
+const {addon, LOOKUPS} = require('./kiln_addon.js');
 const {bindThread} = require('./kiln_exit.js');
 const {Connection, poolIsFull, deadlineOf, FOREVER} = require('./kiln_connection.js');
 const {waitForCommit} = require('./kiln_commit_wait.js');
@@ -15,14 +16,14 @@ const {runScope, runAsyncScope, enclosingTransaction, guardNesting} = require('.
 const {Collection} = require('./kiln_collections.js');
 const {feedLimits} = require('./kiln_feed.js');
 const {measure} = require('./kiln_compression.js');
-const {Fields, Container, Index} = require('./kiln_records.js');
+const {Container, Index, defineFields} = require('./kiln_records.js');
 const {sqlSettings, sqlAll, sqlEach, sqlReadAsync, sqlWriteAsync} = require('./kiln_sql.js');
 const {plainParameters} = require('./kiln_sql_shared.js');
 const {SqlText} = require('./kiln_sql_text.js');
 const {movesToMain} = require('./kiln_sql_state.js');
 const {nativeSecret} = require('./kiln_secret.js');
 const {Statement} = require('./kiln_statement.js');
-const {KeyFormat, typeNamed, integersOf} = require('./kiln_values.js');
+const {KeyFormat, integersOf} = require('./kiln_values.js');
 const {Batch, Client} = require('./kiln_client.js');
 
 const OPEN_FLAGS = {
@@ -36,6 +37,8 @@ const OPEN_NUMBERS = {
 };
 const DURABILITIES = new Map([[undefined, 0], ['full', K.FULL], ['os', K.OS], ['lazy', K.LAZY]]);
 const SHAPE = ['arrays', 'microseconds'];
+const CONTAINER_OPTIONS = ['create', ...SHAPE];
+const NO_OPTIONS = Object.freeze({}); // the default of the calls for which checking it would count
 const WAIT_MS = 100; // for an index; then other long calls get their turn
 
 function durabilityOf(name) {
@@ -44,10 +47,10 @@ function durabilityOf(name) {
     return DURABILITIES.get(name);
 }
 
-// The native side of a transaction, with the cursors and the record that end with it (rule 1).
+// The native side of a transaction, with the cursors that end with it (rule 1).
 class Session {
     #address;
-    #owned = new Set();
+    #owned; // a Set, from the first cursor on
     parked; // these three are for kiln_sql_pool.js
     failure;
     checkedWrites = 0;
@@ -82,7 +85,7 @@ class Session {
             handle: () => this.handle() && address,
             close: () => this.#owned.delete(owned) && free(address),
         };
-        this.#owned.add(owned);
+        (this.#owned ??= new Set()).add(owned);
         return owned;
     }
 
@@ -90,8 +93,7 @@ class Session {
     end(finish) {
         const address = this.#address;
         this.parked?.unpark();
-        for (const owned of this.#owned)
-            owned.close();
+        this.#owned?.forEach((owned) => owned.close());
         this.#address = 0;
         this.connection.sessions.delete(this);
         try {
@@ -151,7 +153,7 @@ class Session {
 
     abort() {
         if (this.isOpen)
-            this.end(c.txn_abort);
+            this.end(addon.abort);
     }
 }
 
@@ -162,7 +164,6 @@ class Access {
         this.session = session;
         this.writes = session.writes;
         this.int = session.connection.int;
-        this.fields = new Fields(this);
     }
 
     handle() {
@@ -173,13 +174,9 @@ class Access {
         return this.session.own(address, free);
     }
 
-    // Makes a call that takes a name and answers a number.
-    named(call, name, ...parameters) {
-        return scope((memory) => {
-            const text = memory.name(name), number = memory.word();
-            check(call(this.handle(), text, ...parameters, number.address));
-            return number.read('u32');
-        });
+    // The number of a collection, a container or an index.
+    lookUp(lookup, name) {
+        return addon.lookUp(this.handle(), lookup, checkedName(name));
     }
 }
 
@@ -257,7 +254,6 @@ class Transaction {
         } catch (error) {
             if (this.isOpen)
                 check(c.savepoint_rollback(this.#session.handle()));
-            this.#access.fields.forget();
             throw error;
         }
         if (this.isOpen)
@@ -270,7 +266,6 @@ class Transaction {
         const run = () => sqlAll(this.#access, ...request);
         if (!this.#session.writes || !request[0].mayWrite)
             return run();
-        this.#access.fields.forget();
         return request[0].isSingle ? run() : this.savepoint(run); // one statement is atomic
     }
 
@@ -288,9 +283,10 @@ class Transaction {
         return new Statement({current: () => this.#access}, this.#session.connection, text, options);
     }
 
-    collection(name, options = {}) {
-        const flags = known(options, ['create']).create ? K.COLL_CREATE : 0;
-        return new Collection(this.#access, this.#access.named(c.coll_open, name, flags));
+    collection(name, options = NO_OPTIONS) {
+        const create = options !== NO_OPTIONS && known(options, ['create']).create;
+        const lookup = create ? LOOKUPS.COLLECTION_CREATE : LOOKUPS.COLLECTION_FIND;
+        return new Collection(this.#access, this.#access.lookUp(lookup, name));
     }
 
     collections() {
@@ -317,18 +313,17 @@ class Transaction {
     }
 
     defineFields(types) {
-        for (const [name, type] of Object.entries(types))
-            this.#access.fields.define(name, typeNamed(type));
+        defineFields(this.#access, 0, types);
     }
 
-    container(name, options = {}) {
-        const {create} = known(options, ['create', ...SHAPE]);
-        const number = this.#access.named(create ? c.container_define : c.container_find, name);
+    container(name, options = NO_OPTIONS) {
+        const create = options !== NO_OPTIONS && known(options, CONTAINER_OPTIONS).create;
+        const number = this.#access.lookUp(create ? LOOKUPS.CONTAINER_CREATE : LOOKUPS.CONTAINER_FIND, name);
         return new Container(this.#access, number, options);
     }
 
     index(name, options = {}) {
-        const number = this.#access.named(c.index_find, name);
+        const number = this.#access.lookUp(LOOKUPS.INDEX_FIND, name);
         return new Index(this.#access, number, known(options, SHAPE));
     }
 
@@ -362,7 +357,7 @@ function openNative(memory, path, options) {
 const READER = {durability: 0, timeoutMs: FOREVER};
 
 function readerOf(options) {
-    return known(options, ['stale']).stale ? K.READ_STALE : K.READ;
+    return options !== NO_OPTIONS && known(options, ['stale']).stale ? K.READ_STALE : K.READ;
 }
 
 function writerOf(options) {
@@ -404,19 +399,14 @@ class Database {
 
     #begin(kind, scoped, {durability, timeoutMs} = READER) {
         const {writer} = this.#connection, writes = kind === K.WRITE;
-        const address = scope((memory) => {
-            const db = this.#connection.handle(), txn = memory.word();
-            if (writes && !scoped && this.#connection.closers !== 0)
-                throw new KilnError(K.STATE, 'the database is being closed');
-            if (writes)
-                this.#connection.finishWriter?.();
-            if (writes && writer.free === 0)
-                throw new KilnError(K.STATE, 'another write transaction is open; use writeAsync');
-            const options =
-                memory.sized('kiln_txn_options', {kind, durability, timeout_ms: timeoutMs});
-            check(c.txn_begin_with(db, options.address, txn.address));
-            return txn.read('ptr');
-        });
+        const db = this.#connection.handle();
+        if (writes && !scoped && this.#connection.closers !== 0)
+            throw new KilnError(K.STATE, 'the database is being closed');
+        if (writes)
+            this.#connection.finishWriter?.();
+        if (writes && writer.free === 0)
+            throw new KilnError(K.STATE, 'another write transaction is open; use writeAsync');
+        const address = addon.begin(db, kind, durability, timeoutMs);
         if (writes)
             writer.take();
         return this.#adopt(address, kind, scoped);
@@ -443,7 +433,7 @@ class Database {
         return {connection: this.#connection, txn, queued};
     }
 
-    beginRead(options = {}) {
+    beginRead(options = NO_OPTIONS) {
         return this.#begin(readerOf(options), false);
     }
 
@@ -451,7 +441,7 @@ class Database {
         return this.#begin(K.WRITE, false, writerOf(options));
     }
 
-    read(work, options = {}) {
+    read(work, options = NO_OPTIONS) {
         const txn = this.#begin(readerOf(options), true);
         try {
             return synchronous(runScope(this.#scope(txn), work), 'use readAsync');

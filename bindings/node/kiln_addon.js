@@ -13,6 +13,13 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
 /** @typedef {Value | undefined | boolean | Date | Uint8Array} Argument */
 /** @typedef {(status: number, message: string | null, code: number) => Error} ErrorOf */
 /** @typedef {string | Uint8Array} Bytes */
+/** @typedef {Bytes | null | undefined} Optional */
+/** @typedef {number | bigint} Integer */
+/** @typedef {string | [texts: string, cells: ArrayBuffer | undefined, ...externals: unknown[]]} Packed  for `unpack` */
+/** @typedef {(txn: number, container: number, place: number, id: Integer, version: Integer) => Integer} RecordWrite */
+/** @template R  @typedef {(txn: number, coll: number, place: number) => R} OnKeys */
+/** @template R  @typedef {(txn: number, coll: number, start: Optional, end: Optional, prefix: Optional) => R} OnRange */
+/** @template R  @typedef {(txn: number, index: number, place: number, flags: number) => R} OnIndex */
 
 /**
  * A handle is an address.  Each call throws its error.
@@ -21,12 +28,44 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {(pack: Function, errorOf: ErrorOf, mapOf: Function) => ArrayBuffer} setup
  * @property {(soname: string) => string | null} link  returns the name of what is missing
  * @property {() => void} watchTermination  the end of this worker then interrupts its SQL and its waits
+ * @property {(input: ArrayBufferLike) => void} share  a `place` is that of packed values in this memory
+ * @property {(layout: number) => string[]} layout
+ * @property {(db: number, kind: number, durability: number, timeoutMs: number) => number} begin
+ * @property {(txn: number) => void} commit
+ * @property {(txn: number) => void} abort
+ * @property {(txn: number, lookup: number, name: string) => number} lookUp
  * @property {(txn: number, coll: number, key: Bytes) => false | number | Buffer} get
  * @property {(txn: number, coll: number, key: Bytes) => boolean} has
  * @property {(txn: number, coll: number, key: Bytes, value: Bytes, flags: number) => boolean} put
  * @property {(txn: number, coll: number, key: Bytes) => boolean} delete
- * @property {(record: number, pairs: Argument[]) => void} fill
- * @property {(record: number, flags: number) => (Value | boolean)[] | undefined} fields
+ * @property {(txn: number, coll: number, key: Bytes, expected: Optional, desired: Optional) => boolean} compareSwap
+ * @property {(txn: number, coll: number, key: Bytes, delta: Integer) => bigint} counterAdd
+ * @property {OnKeys<number>} putMany
+ * @property {OnKeys<Packed | undefined>} getMany
+ * @property {OnKeys<number>} deleteMany
+ * @property {OnKeys<number>} deleteBlind
+ * @property {OnRange<Integer>} rangeCount
+ * @property {OnRange<Integer | undefined>} rangeDelete
+ * @property {OnRange<number>} rangeOpen
+ * @property {(cursor: number, flags: number, wanted: number) => Buffer | undefined} rangeNext
+ * @property {(cursor: number) => void} rangeClose
+ * @property {(place: number) => Packed} keyEncode
+ * @property {(place: number) => Packed} keyDecode
+ * @property {RecordWrite} recordAdd
+ * @property {RecordWrite} recordUpdate
+ * @property {RecordWrite} recordUpsert
+ * @property {RecordWrite} recordPatch
+ * @property {(txn: number, container: number, id: Integer, version: Integer) => boolean} recordDelete
+ * @property {(txn: number, container: number, id: Integer) => Packed} recordGet
+ * @property {(txn: number, container: number, flags: number, from: Integer | undefined) => number} recordsOpen
+ * @property {(txn: number, cursor: number, flags: number, wanted: number) => Packed} recordsNext
+ * @property {(cursor: number) => void} recordsClose
+ * @property {(txn: number, index: number) => number} indexWidth
+ * @property {OnIndex<Integer>} indexCount
+ * @property {OnIndex<number>} indexOpen
+ * @property {(txn: number, cursor: number, flags: number, wanted: number, width: number) => Packed} indexNext
+ * @property {(cursor: number) => Buffer} indexPosition
+ * @property {(cursor: number) => void} indexClose
  * @property {(db: number, flags: number, waitMs: number, errorOf: ErrorOf) =>
  *     [session: number, sql: number]} open
  * @property {(session: number) => void} close  it frees the statements too
@@ -49,12 +88,15 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
  */
 
-const REVISION = 5;
+const REVISION = 6;
 const FILE = 'kiln.node';
 
 // Flags of conversions and of `run`, as in addon.h and addon_sql.c.
 const SAFE_NUMBERS = 1, ALL_NUMBERS = 2, BIND_DOUBLES = 4;
 const START = 8, ARRAY = 16, RESET = 32, DISCARD = 64, REFRESH = 128;
+const LOOKUPS = Object.freeze({ // as in addon_txn.c
+    COLLECTION_FIND: 0, COLLECTION_CREATE: 1, CONTAINER_FIND: 2, CONTAINER_CREATE: 3, INDEX_FIND: 4,
+});
 const ARGUMENTS_MAX = 32; // values of `run` without ARRAY
 const ROW_WIDTH_MAX = 64;
 const {TEXT, INT, DOUBLE} = K;
@@ -84,7 +126,7 @@ const mapOf = (list) => new Map(list.flatMap((name, n) => n % 2 === 0 ? [[String
 // struct addon_outcome
 const memory = addon.setup(/** @param {unknown[]} values */ (...values) => values, errorOf, mapOf);
 const outcome = new Float64Array(memory, 0, 4), exactLastId = new BigInt64Array(memory, 32, 1);
-const rowWidth = new Float64Array(memory, 40, 1), smallValue = Buffer.from(memory, 48 + 16 * ROW_WIDTH_MAX);
+const rowWidth = new Float64Array(memory, 40, 1), outcomeBytes = Buffer.from(memory, 48 + 16 * ROW_WIDTH_MAX);
 const rowWords = new Int32Array(memory, 48), rowReals = new Float64Array(memory, 48), rowBigs = new BigInt64Array(memory, 48);
 const DONE = 0, CHANGES = 1, LAST_ID = 2, HAS_NEW_COLUMNS = 3;
 
@@ -120,18 +162,16 @@ function valuesOf(result, flags) {
     return values;
 }
 
-/** The value for a result of `addon.get`.  @param {false | number | Buffer} result */
-function gotten(result) {
-    if (typeof result !== 'number')
-        return result || undefined;
-    const value = Buffer.allocUnsafe(result);
-    if (result > 32) {
-        smallValue.copy(value, 0, 0, result);
+/** @param {Buffer} source  @param {number} start  @param {number} size */
+function copyOfBytes(source, start, size) {
+    const copy = Buffer.allocUnsafe(size);
+    if (size > 32) {
+        source.copy(copy, 0, start, start + size);
     } else {
-        for (let i = 0; i < result; i++)
-            value[i] = smallValue[i];
+        for (let i = 0; i < size; i++)
+            copy[i] = source[start + i];
     }
-    return value;
+    return copy;
 }
 
 /**
@@ -158,6 +198,6 @@ if (!isMainThread)
 const linkSql = linker('libkiln-sql', declareSql), linkClient = linker('libkiln-client', declareClient);
 
 module.exports = {
-    addon, linkSql, linkClient, outcome, lastId, valuesOf, gotten, SAFE_NUMBERS, ALL_NUMBERS, BIND_DOUBLES, START, ARRAY,
-    RESET, DISCARD, REFRESH, ARGUMENTS_MAX, DONE, CHANGES, HAS_NEW_COLUMNS,
+    addon, linkSql, linkClient, outcome, lastId, valuesOf, outcomeBytes, copyOfBytes, LOOKUPS, SAFE_NUMBERS, ALL_NUMBERS,
+    BIND_DOUBLES, START, ARRAY, RESET, DISCARD, REFRESH, ARGUMENTS_MAX, DONE, CHANGES, HAS_NEW_COLUMNS,
 };

@@ -13,6 +13,7 @@ const {structs} = require('./kiln_abi.js');
 const {bindThread} = require('./kiln_exit.js');
 const {nativeSecret} = require('./kiln_secret.js');
 const {msUntil, Connection} = require('./kiln_connection.js');
+const {addon} = require('./kiln_addon.js');
 const {integersOf} = require('./kiln_values.js');
 
 const withToken = (error, {token}) => error.status === K.IN_DOUBT ? Object.assign(error, {token}) : error;
@@ -126,7 +127,7 @@ class ReplicaConnection extends Connection {
         const memory = new Memory(8), txn = memory.word();
         const call =
             this.node.offload(memory, c.txn_begin_linearizable, this.handle(), txn.address);
-        await this.track(call.then(() => c.txn_abort(txn.read('ptr'))));
+        await this.track(call.then(() => addon.abort(txn.read('ptr'))));
     }
 
     // Wait until this replica has the commit of a token.
@@ -134,7 +135,7 @@ class ReplicaConnection extends Connection {
         const memory = new Memory(8), txn = memory.word(), token = nativeToken(after);
         return poll(() => {
             check(c.txn_begin_after(this.handle(), token, 0, txn.address));
-            c.txn_abort(txn.read('ptr'));
+            addon.abort(txn.read('ptr'));
         }, timeoutMs);
     }
 

@@ -7,6 +7,7 @@ const {statSync, writeSync} = require('node:fs');
 const {setTimeout: pause} = require('node:timers/promises');
 const {isMainThread} = require('node:worker_threads');
 const {c, K, Memory, KilnError, scope, check, unless, errorOf} = require('./kiln_native.js');
+const {addon} = require('./kiln_addon.js');
 const {startCall, onThreadExit} = require('./kiln_exit.js');
 const {Receipts} = require('./kiln_receipts.js');
 const {DatabaseState} = require('./kiln_sql_state.js');
@@ -146,7 +147,7 @@ class Connection {
     }
 
     commit(address) {
-        check(c.txn_commit(address));
+        addon.commit(address);
     }
 
     // Releases the writer lock, and returns a promise of the result.
@@ -185,7 +186,7 @@ class Connection {
             if (status === K.TIMEOUT && !must)
                 return false;
             check(status);
-            c.txn_abort(txn.read('ptr'));
+            addon.abort(txn.read('ptr'));
             return true;
         });
     }
@@ -322,7 +323,7 @@ class Connection {
                 return false;
             Atomics.wait(sleeper, 0, 0, 1);
         }
-        c.txn_abort(this.#beginning.read('ptr'));
+        addon.abort(this.#beginning.read('ptr'));
         return true;
     }
 

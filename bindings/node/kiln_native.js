@@ -123,6 +123,27 @@ function wellFormed(text) {
     return text;
 }
 
+function checkedName(text, what = 'a name') {
+    if (typeof text !== 'string' || text.includes('\0'))
+        throw new TypeError(`${what} must be a string without NUL characters`);
+    return wellFormed(text);
+}
+
+// A string would be taken for the list of its characters, a Buffer for that of its bytes.
+function checkedList(values, what) {
+    if (typeof values === 'string' || ArrayBuffer.isView(values))
+        throw new TypeError(`${what} must be an array or another iterable`);
+    return values;
+}
+
+// Each value goes through `take` before the next is asked for, which may come in the same object.
+function listOf(values, what, take = (value) => value) {
+    const list = [];
+    for (const value of checkedList(values, what))
+        list.push(take(value));
+    return list;
+}
+
 // The options, if all their names are known: a misspelt bound must not widen a range.
 function known(options, names) {
     if (Object.prototype.toString.call(options) !== '[object Object]')
@@ -300,26 +321,9 @@ class Memory {
             buffer.fill(0, offset, offset + size);
     }
 
-    // An array of kiln_slice.
-    slices(values, what) {
-        const count = values.length, array = this.array('kiln_slice', count);
-        for (let i = 0; i < count; i++) {
-            const {address, size} = this.bytes(values[i], what);
-            array.write('ptr', address, 16 * i).write('u64', size, 16 * i + 8);
-        }
-        return array;
-    }
-
-    // One kiln_slice, with NULL data for what is undefined or null.
-    sliceIf(value, what) {
-        return value == null ? this.array('kiln_slice', 1) : this.slices([value], what);
-    }
-
     // The address of a C string.
-    name(text, what = 'a name') {
-        if (typeof text !== 'string' || text.includes('\0'))
-            throw new TypeError(`${what} must be a string without NUL characters`);
-        return this.bytes(`${text}\0`).address;
+    name(text, what) {
+        return this.bytes(`${checkedName(text, what)}\0`).address;
     }
 }
 
@@ -385,5 +389,5 @@ function cancelAtCleanup(key) {
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
     known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql, declareClient,
-    wellFormed, addressOfFunction, nativeFolders,
+    wellFormed, checkedName, checkedList, listOf, lengthOf, addressOfFunction, nativeFolders,
 };

@@ -18,7 +18,11 @@ let calling; // the scopes of a callback that is on the stack, and does not use 
 // A scope is {connection, txn, queued}.  `queued`: it is a writeAsync.
 const NONE = [];
 const enclosing = () => calling ?? storage.getStore() ?? NONE;
-const nested = (scope) => [...enclosing().filter((outer) => outer.txn.isOpen), scope];
+
+function nested(scope) {
+    const scopes = enclosing();
+    return scopes === NONE ? [scope] : [...scopes.filter((outer) => outer.txn.isOpen), scope];
+}
 
 function enclosingTransaction(connection) {
     const scopes = enclosing();

@@ -13,13 +13,16 @@ const GENERATED_MAX = 1024;
 /** @type {Map<string, RowOf>} */
 const generated = new Map();
 
+/** The source of an object.  @param {string[]} names  @param {(index: number) => string} valueOf */
+function objectLiteral(names, valueOf) {
+    // Without brackets, "__proto__" would set the prototype.
+    return `{${names.map((name, i) => `${name === '__proto__' ? '["__proto__"]' : JSON.stringify(name)}: ${valueOf(i)}`)}}`;
+}
+
 /** @param {string[]} names  @returns {RowOf} */
 function generate(names) {
-    // Without brackets, "__proto__" would set the prototype.
-    const members = names.map((name, i) =>
-        `${name === '__proto__' ? '["__proto__"]' : JSON.stringify(name)}: values[at + ${i}]`);
     try {
-        return /** @type {RowOf} */ (new Function('values', 'at', `return {${members.join()}};`));
+        return /** @type {RowOf} */ (new Function('values', 'at', `return ${objectLiteral(names, (i) => `values[at + ${i}]`)};`));
     } catch { // --disallow-code-generation-from-strings
         return (values, at) => Object.fromEntries(names.map((name, i) => [name, values[at + i]]));
     }
@@ -49,4 +52,4 @@ function appendRows(rows, values, width, rowOf) {
     return rows;
 }
 
-module.exports = {objectRows, appendRows};
+module.exports = {objectLiteral, objectRows, appendRows};

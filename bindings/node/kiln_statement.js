@@ -5,7 +5,7 @@
 // that it has run (kiln_sql_session.js), so a Statement needs no close, and may run while it is iterated.
 'use strict';
 
-const {begun} = require('./kiln_collections.js');
+const {begun} = require('./kiln_scan.js');
 const {sqlCompile, sqlAll, sqlEach, sqlSettings} = require('./kiln_sql.js');
 const {statementParameters, runResult} = require('./kiln_sql_shared.js');
 const {SqlText} = require('./kiln_sql_text.js');
@@ -58,8 +58,6 @@ class Statement {
     // A plain query needs no transaction.  A statement that writes always runs to its end.
     #executeIn(access, parameters, method) {
         const text = this.#text, connection = this.#connection, host = access?.session;
-        if (this.#writes)
-            access.fields.forget();
         if (this.#isPlain && !connection.sql.needsMain(text)) {
             if (host?.parked === undefined)
                 (host ?? connection).handle();

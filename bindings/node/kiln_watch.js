@@ -3,7 +3,7 @@
 // @ts-check
 'use strict';
 
-const {K, KilnError, integer, wellFormed} = require('./kiln_native.js');
+const {K, KilnError, integer, checkedName} = require('./kiln_native.js');
 const {exact} = require('./kiln_values.js');
 const {OPERATIONS} = require('./kiln_client_link.js');
 const {recordFromJson, asBuffer} = require('./kiln_client_values.js');
@@ -108,13 +108,6 @@ class Watcher {
     }
 }
 
-/** @param {unknown} text  @param {string} what */
-function checkedText(text, what) {
-    if (typeof text !== 'string' || text.includes('\0'))
-        throw new TypeError(`${what} must be a string without NUL characters`);
-    return wellFormed(text);
-}
-
 /**
  * @param {Link} link  @param {Function} int  @param {string | string[]} sources
  * @param {import('./kiln').WatchOptions} options
@@ -123,7 +116,7 @@ function checkedText(text, what) {
  */
 async function openWatcher(link, int, sources, options, call, after) {
     const {position, snapshot, old, waitMs = FOREVER, signal} = options;
-    const names = [sources].flat().map((name) => checkedText(name, 'a name'));
+    const names = [sources].flat().map((name) => checkedName(name, 'a name'));
     if (names.length === 0)
         throw new TypeError('watch needs the name of a container or a collection');
     const settings = {link, int, signal, after, waitMs: Math.min(Number(integer(waitMs, 'waitMs')), FOREVER)};
@@ -131,7 +124,7 @@ async function openWatcher(link, int, sources, options, call, after) {
     const flags = (snapshot ? K.FEED_SNAPSHOT : 0) | (old ? K.FEED_WITH_OLD : 0);
     return link.call({
         operation: OPERATIONS.WATCH_OPEN, options: call,
-        values: [BigInt(flags), checkedText(position ?? '', 'a position'), ...names],
+        values: [BigInt(flags), checkedName(position ?? '', 'a position'), ...names],
         adopt: ([address, start]) => new Watcher(settings, link.own(address), start),
     });
 }

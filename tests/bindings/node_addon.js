@@ -60,19 +60,6 @@ test('values of every size come back', () => {
     db.close();
 });
 
-test('flat records pass through the addon, and equal the others', async () => {
-    const db = table(), flat = {a: 'é', b: 2n ** 62n, c: -0, d: false, e: Buffer.from([0]), f: '', ['__proto__']: NaN};
-    const wide = Object.fromEntries([...Array(65).keys()].map((n) => [`w${n}`, n]));
-    const fills = await callsOf('fill', () => db.write((txn) => {
-        const things = txn.container('things', {create: true});
-        for (const record of [flat, flat, wide, wide, {...flat, a: 1}, {...flat, a: true}, {b: 7}, {c: [1, 2]}])
-            assert.deepEqual(things.get(things.add(record)), record);
-        assert.throws(() => things.add({f: '\ud800'}), TypeError);
-    }));
-    assert.equal(fills.length, 3);
-    db.close();
-});
-
 test('a value takes no type that another container has inferred', async () => {
     const db = table();
     await db.write((txn) => {

@@ -3,10 +3,12 @@
 #include "bindings/node/addon/addon.h"
 
 #include <dlfcn.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { REVISION = 5 }; /* of the calls; kiln_addon.js refuses another one */
+enum { REVISION = 6 }; /* of the calls; kiln_addon.js refuses another one */
 
 struct addon *
 addon_enter(napi_env env, napi_callback_info info, size_t count, napi_value *argv)
@@ -71,20 +73,60 @@ addon_no_memory(const struct addon *addon)
     return addon_throw(addon, addon->error_of, KILN_NOMEM, "out of memory", 0);
 }
 
+bool
+addon_fail(const struct addon *addon, int status, const char *format, ...)
+{
+    char message[1024];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(message, sizeof(message), format, arguments);
+    va_end(arguments);
+    if (status == ADDON_TYPE_ERROR)
+        napi_throw_type_error(addon->env, NULL, message);
+    else if (status == ADDON_RANGE_ERROR)
+        napi_throw_range_error(addon->env, NULL, message);
+    else
+        addon_throw(addon, addon->error_of, (kiln_status)status, message, 0);
+    return false;
+}
+
+void
+addon_engine_throw(const struct addon *addon, kiln_status status)
+{
+    const kiln_error *error = addon->lib.kiln_error_last();
+    const bool matches = error->status == status;
+
+    addon_throw(addon, addon->error_of, status, matches ? error->text : NULL,
+                matches ? error->os_errno : 0);
+}
+
 napi_value
 addon_engine_result(struct addon *addon, kiln_status status, kiln_status no)
 {
     napi_value result = NULL;
 
-    addon_values_trim(&addon->arguments);
-    if (status == KILN_OK || status == no) {
+    if (status == no || addon_check(addon, status))
         napi_get_boolean(addon->env, status == KILN_OK, &result);
-        return result;
-    }
-    const kiln_error *error = addon->lib.kiln_error_last();
-    bool matches = error->status == status;
-    return addon_throw(addon, addon->error_of, status, matches ? error->text : NULL,
-                       matches ? error->os_errno : 0);
+    addon_trim(addon);
+    return result;
+}
+
+napi_value
+addon_count_result(struct addon *addon, kiln_status status, uint64_t count)
+{
+    napi_value result = NULL;
+
+    if (status != KILN_OK)
+        addon_engine_throw(addon, status);
+    else if (count <= UINT32_MAX)
+        napi_create_uint32(addon->env, (uint32_t)count, &result);
+    else if (count <= (uint64_t)ADDON_SAFE_INTEGER_MAX)
+        result = addon_number(addon->env, (double)count);
+    else
+        napi_create_bigint_uint64(addon->env, count, &result);
+    addon_trim(addon);
+    return result;
 }
 
 /* Returns the name of a function that the library lacks, or NULL. */
@@ -175,7 +217,7 @@ environment_end(void *context)
     napi_close_handle_scope(addon->env, scope);
     for (size_t i = 0; i < sizeof(references) / sizeof(references[0]); i++)
         napi_delete_reference(addon->env, references[i]);
-    addon_values_free(&addon->arguments);
+    addon_memory_free(addon);
     free(addon);
 }
 
@@ -184,8 +226,14 @@ NAPI_MODULE_INIT()
     static const struct addon_export own[] = {
         {"link", js_link}, {"setup", js_setup}, {"watchTermination", js_watch_termination}, {0}};
     const struct addon_export *const lists[] = {own,
+                                                addon_txn_exports,
                                                 addon_key_exports,
+                                                addon_range_exports,
+                                                addon_key_format_exports,
                                                 addon_record_exports,
+                                                addon_index_exports,
+                                                addon_packed_exports,
+                                                addon_name_exports,
                                                 addon_sql_exports,
                                                 addon_function_exports,
                                                 addon_client_exports,

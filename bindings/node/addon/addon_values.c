@@ -7,7 +7,6 @@
 #include "bindings/node/addon/addon.h"
 
 enum { SPARE_BYTES_MIN = 256, KEPT_BYTES_MAX = 1 << 20, CHARACTER_BYTES_MAX = 4 };
-static const int64_t SAFE_INTEGER_MAX = (INT64_C(1) << 53) - 1;
 
 uint32_t
 addon_uint32(napi_env env, napi_value value)
@@ -16,6 +15,19 @@ addon_uint32(napi_env env, napi_value value)
 
     napi_get_value_uint32(env, value, &number);
     return number;
+}
+
+uint64_t
+addon_uint64(napi_env env, napi_value value)
+{
+    uint64_t big = 0;
+    double number;
+    bool is_exact;
+
+    if (napi_get_value_double(env, value, &number) == napi_ok)
+        return (uint64_t)number;
+    napi_get_value_bigint_uint64(env, value, &big, &is_exact);
+    return big;
 }
 
 void *
@@ -67,7 +79,7 @@ addon_is_ascii(const uint8_t *bytes, size_t size)
 static napi_status
 integer_create(napi_env env, int64_t integer, uint32_t flags, napi_value *value_out)
 {
-    bool is_safe = integer >= -SAFE_INTEGER_MAX && integer <= SAFE_INTEGER_MAX;
+    bool is_safe = integer >= -ADDON_SAFE_INTEGER_MAX && integer <= ADDON_SAFE_INTEGER_MAX;
 
     if ((flags & ADDON_ALL_NUMBERS) == 0 && !(is_safe && (flags & ADDON_SAFE_NUMBERS) != 0))
         return napi_create_bigint_int64(env, integer, value_out);
@@ -197,7 +209,7 @@ object_read(const struct addon *addon, struct addon_values *values, napi_value v
 static kiln_datum
 number_datum(double real, uint32_t flags)
 {
-    if ((flags & ADDON_BIND_DOUBLES) == 0 && fabs(real) <= (double)SAFE_INTEGER_MAX &&
+    if ((flags & ADDON_BIND_DOUBLES) == 0 && fabs(real) <= (double)ADDON_SAFE_INTEGER_MAX &&
         real == (double)(int64_t)real)
         return (kiln_datum){.type = KILN_INT, .integer = (int64_t)real};
     return (kiln_datum){.type = KILN_DOUBLE, .real = real};
