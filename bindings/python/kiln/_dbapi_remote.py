@@ -9,9 +9,10 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
+import kiln
+
 from . import _native as c
 from ._accelerate import accelerator
-from ._client import connect
 from ._client_calls import _failure, check, load_client
 from ._client_export import recall
 from ._client_handles import Handle, Owner
@@ -119,7 +120,7 @@ class RemoteSession:
         self._direct: tuple[object, ...] | None = None
         call = sized(c.kiln_client_call, flags=0 if mode == "ro" else c.KILN_CLIENT_WRITE,
                      timeout_ms=max(1, milliseconds(timeout)))
-        with connect(address, **credentials) as client:
+        with kiln.connect(address, **credentials) as client:
             self._handle = Handle("connection", lib.kiln_client_session_close, client._handle)
             self._owner, self._client = Owner(self._handle, client._owner), client._handle
 

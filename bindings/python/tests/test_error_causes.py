@@ -39,7 +39,7 @@ class Causes(Nodes):
             node.wait()
         self.assertRaisesRegex(kiln.TimedOutError, "served", self.client.options(timeout=1).sql,
                                "INSERT INTO t DEFAULT VALUES")
-        with mock.patch("kiln._dbapi_remote.connect", functools.partial(kiln.connect, timeout=1)):
+        with mock.patch("kiln.connect", functools.partial(kiln.connect, timeout=1)):
             self.assertRaisesRegex(sqlite3.OperationalError, "^no node served", kiln.dbapi.connect,
                                    self.url)
 

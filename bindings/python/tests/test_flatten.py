@@ -12,6 +12,7 @@ from support import Case
 SCHEMA = """
 CREATE TABLE a(id INTEGER PRIMARY KEY, n INTEGER, s TEXT COLLATE NOCASE, t TEXT, r REAL);
 CREATE TABLE b(id INTEGER PRIMARY KEY, n INTEGER, s TEXT, up INTEGER);
+CREATE TABLE words(word TEXT COLLATE NOCASE); INSERT INTO words VALUES ('X'), ('y');
 CREATE INDEX a_n ON a(n); CREATE INDEX a_t ON a(lower(t)); CREATE INDEX b_up ON b(up);
 INSERT INTO a VALUES (1, 3, 'x', 'X', 1), (2, NULL, 'Y', 'y', 2.5), (3, 1, 'X', '[1]', NULL),
                      (4, 3, NULL, '3', 3), (5, 2, 'z', NULL, 0);
@@ -33,6 +34,7 @@ OUTER = ["SELECT * FROM {v}", "SELECT min(n) FROM {v}", "SELECT s, N FROM {v} WH
          "SELECT w.*, v.s FROM {v}, {w} WHERE v.s = w.s",
          "SELECT v.id, up FROM {v} JOIN b ON b.s = v.s",
          "SELECT v.id, t FROM a JOIN {v} ON v.s = a.s",
+         "SELECT id, word FROM {v} JOIN words ON s = word",
          "SELECT b.id, v.n FROM b LEFT JOIN {v} ON v.id = b.up WHERE b.id < ? OR v.n > ?",
          "SELECT b.* FROM {v} JOIN b ON b.up = v.id ORDER BY id DESC LIMIT 1",
          "SELECT id, (SELECT count(*) FROM {w} WHERE n = up) FROM b",

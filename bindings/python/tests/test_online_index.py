@@ -298,7 +298,7 @@ class Partitions(Helpers, OneNode):
 
     def check_a_session_outlasts_its_timeout(self):
         """The change waits for a part, which the cluster aborts after some seconds."""
-        with mock.patch("kiln._dbapi_remote.connect", functools.partial(kiln.connect, timeout=1)):
+        with mock.patch("kiln.connect", functools.partial(kiln.connect, timeout=1)):
             db = kiln.dbapi.connect(self.url, isolation_level=None, timeout=1)
         self.addCleanup(db.close)
         self.assertNotRegex(self.command("KILN.TXN shop.0 ADD u {} PREPARE 1"), "^-")

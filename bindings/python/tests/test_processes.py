@@ -135,3 +135,29 @@ class Interrupts(Case):
             signal.setitimer(signal.ITIMER_REAL, 0.05)
             with self.db.write() as txn:
                 self.assertEqual(len(txn.collection("c")), 1)
+
+
+class Imports(Case):
+    def run_program(self, text):
+        subprocess.run([sys.executable, "-c", textwrap.dedent(text)], check=True, timeout=120)
+
+    def test_keys_load_neither_sql_nor_the_cluster(self):
+        self.run_program("""
+            import sys, kiln
+            assert "kiln._database" not in sys.modules
+            with kiln.open("db") as db, db.write() as txn:
+                txn.collection("c", create=True)[b"k"] = b"v"
+            assert not {"kiln._client", "kiln._cluster", "kiln.dbapi"} & set(sys.modules)
+            maps = open("/proc/self/maps").read()
+            assert "libkiln-sql" not in maps and "libkiln-client" not in maps
+            """)
+
+    def test_threads_may_race_for_the_first_use_of_each_name(self):
+        self.run_program("""
+            import kiln
+            from concurrent.futures import ThreadPoolExecutor
+            assert set(kiln.__all__) <= set(dir(kiln))
+            with ThreadPoolExecutor(16) as pool:
+                values = pool.map(lambda name: getattr(kiln, name), kiln.__all__)
+                assert [value.__name__ for value in values] == kiln.__all__
+            """)

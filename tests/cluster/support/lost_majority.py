@@ -113,7 +113,7 @@ def has_all(host, name, count):
 
 def impatient(address):
     """A session whose requests give up after a second."""
-    with mock.patch("kiln._dbapi_remote.connect", functools.partial(binding.connect, timeout=1)):
+    with mock.patch("kiln.connect", functools.partial(binding.connect, timeout=1)):
         for _ in range(60):
             with contextlib.suppress(dbapi.OperationalError):
                 db = dbapi.connect(address, 1, isolation_level=None)
