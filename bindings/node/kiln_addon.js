@@ -85,6 +85,8 @@ const {K, KilnError, nativeFolders, declareSql, declareClient} = require('./kiln
  *     flags: number, callback: (event: number, group: number, ...values: Value[]) => unknown) => void} define
  * @property {(operation: number, handle: number, flags: number, timeoutMs: number, values: Argument[],
  *     done?: (error: Error | undefined, result: any) => void) => any} client  with `done`, on a thread
+ * @property {(handle: number, container: string, id: number, timeoutMs: number) => Packed | undefined} clientGet
+ * @property {(bytes: Uint8Array, isRecord: boolean) => Packed} fromJson
  * @property {() => void} clientsStop  interrupts the calls on threads, and waits for them
  */
 

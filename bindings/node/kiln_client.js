@@ -7,7 +7,7 @@ const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln
 const {exact, integersOf} = require('./kiln_values.js');
 const {plainParameters} = require('./kiln_sql_shared.js');
 const {SqlText} = require('./kiln_sql_text.js');
-const {Link, OPERATIONS} = require('./kiln_client_link.js');
+const {Link, OPERATIONS, fairly} = require('./kiln_client_link.js');
 const {compressionMode} = require('./kiln_compression.js');
 const {feedMode, feedLimits} = require('./kiln_feed.js');
 const {openWatcher, iterable, WATCH_OPTIONS} = require('./kiln_watch.js');
@@ -15,7 +15,7 @@ const {plainSecret} = require('./kiln_secret.js');
 const {loadFiles} = require('./kiln_load_files.js');
 const {readRows} = require('./kiln_client_rows.js');
 const {Rows, ClientStatement} = require('./kiln_client_sql.js');
-const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText} =
+const {toJson, conditionToJson, recordFromJson, rowFromJson, recordFromPacked, asBuffer, asText} =
     require('./kiln_client_values.js');
 
 const TEXTS_MAX = 256, TEXT_LENGTH_MAX = 4096; // of the SQL that a client remembers
@@ -202,8 +202,15 @@ class Client {
     async add(container, record) { return (await this.transact(new Batch().add(container, record)))[0]; }
     async put(container, id, record) { return (await this.transact(new Batch().put(container, id, record)))[0]; }
     async delete(container, id) { return (await this.transact(new Batch().delete(container, id)))[0]; }
-    async get(container, id, options) { return (await this.transact(new Batch().get(container, id), options))[0]; }
     async count(container, options) { return (await this.split(new Batch().count(container), options))[0]; }
+
+    async get(container, id, options) {
+        const isPlain = options === undefined && Number.isSafeInteger(id) && id > 0;
+        const packed = isPlain ? this.#link.attemptGet(container, id) : undefined;
+        if (packed !== undefined)
+            return fairly(recordFromPacked(packed, id, this.#int));
+        return (await this.transact(new Batch().get(container, id), options))[0];
+    }
 
     #rows(read, options, ...words) {
         const requestOf = () =>

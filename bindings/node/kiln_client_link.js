@@ -7,7 +7,7 @@ const {existsSync} = require('node:fs');
 const {isAbsolute} = require('node:path');
 const {performance} = require('node:perf_hooks');
 const {setImmediate: yieldToLoop} = require('node:timers/promises');
-const {K, Memory, KilnError} = require('./kiln_native.js');
+const {K, Memory, KilnError, checkedName} = require('./kiln_native.js');
 const {addon, linkClient} = require('./kiln_addon.js');
 const {onThreadExit} = require('./kiln_exit.js');
 const {nativeSecret} = require('./kiln_secret.js');
@@ -195,19 +195,34 @@ class Link {
             throw new KilnError(K.STATE, 'the client is closed');
     }
 
+    /** The client's handle, if a read may be tried on the event loop. */
+    #localHandle() {
+        this.#requireOpen();
+        return this.#isLocal && this.#isReady ? this.#self : undefined;
+    }
+
     /**
      * Tries a short read of a database in this process on the event loop, because the way to a thread
      * and back takes much longer.  After any failure it returns nothing, and `call` must repeat it.
      * @param {Request} request
      */
     attempt(request) {
-        this.#requireOpen();
-        if (!this.#isLocal || !this.#isReady || this.#self === undefined)
+        const self = this.#localHandle();
+        if (self === undefined)
             return undefined;
         try {
-            const result =
-                addon.client(request.operation, this.#self.address, flagsOf(request), ATTEMPT_MS, request.values ?? []);
+            const result = addon.client(request.operation, self.address, flagsOf(request), ATTEMPT_MS, request.values ?? []);
             return fairly(request.adopt ? request.adopt(result) : result);
+        } catch {
+            return undefined;
+        }
+    }
+
+    /** As `attempt`, for one record.  The result is packed.  @param {string} container  @param {number} id */
+    attemptGet(container, id) {
+        const self = this.#localHandle();
+        try {
+            return self && addon.clientGet(self.address, checkedName(container), id, ATTEMPT_MS);
         } catch {
             return undefined;
         }
@@ -308,4 +323,4 @@ onThreadExit(() => {
         link.closeAtExit();
 });
 
-module.exports = {Link, OPERATIONS};
+module.exports = {Link, OPERATIONS, fairly};

@@ -3,6 +3,8 @@
 'use strict';
 
 const {isUint8Array} = require('./kiln_native.js');
+const {addon} = require('./kiln_addon.js');
+const {unpack, read, PLAIN} = require('./kiln_packed.js');
 const {exact} = require('./kiln_values.js');
 
 const isSpecial = (name) => /^\$+(id|version|int|double|bytes|datetime|items)$/.test(name);
@@ -38,42 +40,15 @@ function conditionToJson(value) {
     return toJson(Object.fromEntries(Object.entries(value).map(([name, part]) => [name, whole(part)])));
 }
 
-function merged(pieces) {
-    const fields = new Map();
-    for (const [name, value] of pieces.flatMap(Object.entries))
-        fields.set(name, fields.has(name) ? [fields.get(name), value].flat() : value);
-    return Object.fromEntries(fields);
-}
+const NUMBERS = {...PLAIN, numbers: true};
+const shapeOf = (int) => int === exact ? NUMBERS : PLAIN;
+const readFound = () => ({id: read(), version: read(), record: read()});
 
-function valueOf(json, int) {
-    if (json === null || typeof json !== 'object')
-        return json;
-    if (Array.isArray(json))
-        return json.map((element) => valueOf(element, int));
-    if (json.$int !== undefined)
-        return int(BigInt(json.$int));
-    if (json.$double !== undefined)
-        return Number(json.$double);
-    if (json.$bytes !== undefined)
-        return Buffer.from(json.$bytes, 'hex');
-    if (json.$datetime !== undefined)
-        return new Date(json.$datetime);
-    if (json.$items !== undefined)
-        return merged(valueOf(json.$items, int));
-    return Object.fromEntries(Object.entries(json).map(([name, member]) =>
-        [isSpecial(name) && name[1] === '$' ? name.slice(1) : name, valueOf(member, int)]));
-}
+const recordFromJson = (bytes, int) => unpack(addon.fromJson(bytes, true), shapeOf(int), readFound)[0];
+const rowFromJson = (bytes, int) => unpack(addon.fromJson(bytes, false), shapeOf(int), readFound)[0].record.row;
 
-// JSON.parse cannot tell 1 from 1.0, so integers outside strings are tagged first.
-const parse = (bytes) => JSON.parse(asText(bytes).replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g,
-    (token) => /^-?\d+$/.test(token) ? `{"$int":"${token}"}` : token));
+// For a result of `addon.clientGet`.
+const recordFromPacked = (result, id, int) =>
+    unpack(result, shapeOf(int), () => ({id, version: read(), record: read()}))[0];
 
-function recordFromJson(bytes, int) {
-    const {$id, $version = 0, ...fields} = parse(bytes);
-    const number = (json) => exact(BigInt(valueOf(json, BigInt)));
-    return {id: number($id), version: number($version), record: valueOf(fields, int)};
-}
-
-const rowFromJson = (bytes, int) => valueOf(parse(bytes), int);
-
-module.exports = {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText};
+module.exports = {toJson, conditionToJson, recordFromJson, rowFromJson, recordFromPacked, asBuffer, asText};

@@ -12,6 +12,7 @@ cases node_exits.js
 cases node_writers.js
 cases node_sql.js
 cases node_addon.js --expose-gc
+cases node_records.js --expose-gc
 cases node_cluster.js
 cases node_client.js
 cases node_targets.js

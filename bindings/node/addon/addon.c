@@ -234,6 +234,7 @@ NAPI_MODULE_INIT()
                                                 addon_index_exports,
                                                 addon_packed_exports,
                                                 addon_name_exports,
+                                                addon_json_exports,
                                                 addon_sql_exports,
                                                 addon_function_exports,
                                                 addon_client_exports,

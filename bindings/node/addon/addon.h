@@ -35,17 +35,17 @@
     X(kiln_index_cursor_close) X(kiln_index_cursor_next) X(kiln_index_cursor_open_range) \
     X(kiln_index_cursor_position) X(kiln_index_cursor_prev) X(kiln_index_cursor_resume) \
     X(kiln_index_describe) X(kiln_index_find) X(kiln_index_range_count) X(kiln_interrupt_set) \
-    X(kiln_key_bool) X(kiln_key_bytes) X(kiln_key_datetime) X(kiln_key_double) X(kiln_key_int) \
-    X(kiln_key_prefix_end) X(kiln_key_read_bool) X(kiln_key_read_bytes) X(kiln_key_read_datetime) \
-    X(kiln_key_read_double) X(kiln_key_read_int) X(kiln_key_read_text) X(kiln_key_read_uint) \
-    X(kiln_key_text) X(kiln_key_uint) X(kiln_put) X(kiln_put_many) X(kiln_range_count) \
-    X(kiln_range_estimate) X(kiln_record_add) X(kiln_record_append) X(kiln_record_clear) \
-    X(kiln_record_cursor_close) X(kiln_record_cursor_next) X(kiln_record_cursor_open) \
-    X(kiln_record_cursor_prev) X(kiln_record_cursor_seek) X(kiln_record_delete_if) \
-    X(kiln_record_free) X(kiln_record_get) X(kiln_record_items_marked) X(kiln_record_new) \
-    X(kiln_record_patch) X(kiln_record_update_if) X(kiln_record_upsert) X(kiln_record_version) \
-    X(kiln_txn_abort) X(kiln_txn_begin) X(kiln_txn_begin_with) X(kiln_txn_commit) X(kiln_txn_id) \
-    X(kiln_value_read) X(kiln_value_size)
+    X(kiln_item_from_text) X(kiln_key_bool) X(kiln_key_bytes) X(kiln_key_datetime) \
+    X(kiln_key_double) X(kiln_key_int) X(kiln_key_prefix_end) X(kiln_key_read_bool) \
+    X(kiln_key_read_bytes) X(kiln_key_read_datetime) X(kiln_key_read_double) X(kiln_key_read_int) \
+    X(kiln_key_read_text) X(kiln_key_read_uint) X(kiln_key_text) X(kiln_key_uint) X(kiln_put) \
+    X(kiln_put_many) X(kiln_range_count) X(kiln_range_estimate) X(kiln_record_add) \
+    X(kiln_record_append) X(kiln_record_clear) X(kiln_record_cursor_close) \
+    X(kiln_record_cursor_next) X(kiln_record_cursor_open) X(kiln_record_cursor_prev) \
+    X(kiln_record_cursor_seek) X(kiln_record_delete_if) X(kiln_record_free) X(kiln_record_get) \
+    X(kiln_record_items_marked) X(kiln_record_new) X(kiln_record_patch) X(kiln_record_update_if) \
+    X(kiln_record_upsert) X(kiln_record_version) X(kiln_txn_abort) X(kiln_txn_begin) \
+    X(kiln_txn_begin_with) X(kiln_txn_commit) X(kiln_txn_id) X(kiln_value_read) X(kiln_value_size)
 #define ADDON_SQL_CALLS(X) \
     X(kiln_sql_changes) X(kiln_sql_close) X(kiln_sql_column_count) X(kiln_sql_column_name) \
     X(kiln_sql_column_type) X(kiln_sql_error) X(kiln_sql_error_code) X(kiln_sql_exec) \
@@ -71,7 +71,8 @@
     X(kiln_client_transact) X(kiln_client_where) X(kiln_client_feed_close) \
     X(kiln_client_feed_position) X(kiln_client_watch_open) X(kiln_client_watch_page) \
     X(kiln_client_rows_open) X(kiln_client_rows_next) X(kiln_client_rows_keep) \
-    X(kiln_client_rows_close) X(kiln_client_sql_keep) X(kiln_client_load_files)
+    X(kiln_client_rows_close) X(kiln_client_sql_keep) X(kiln_client_load_files) \
+    X(kiln_client_db_use) X(kiln_client_db_release)
 
 struct addon_library {
 #define ADDON_MEMBER(name) __typeof__(name) *(name);
@@ -113,6 +114,9 @@ struct addon_values {
 };
 
 enum { ADDON_ROW_WIDTH_MAX = 64 };
+enum {
+    ADDON_POOLED_BYTES_MAX = (1 << 15) - 1
+}; /* Node takes a Buffer up to this size from a pool */
 
 /* Memory that JavaScript reads after a call, which is cheaper than returning an object. */
 struct addon_outcome {
@@ -162,8 +166,8 @@ struct addon {
     size_t input_size;
     struct addon_output output;
     struct addon_names names;
-    struct addon_buffer items, nodes, scratch; /* of the current call */
-    kiln_record *record;                       /* of the current call, or NULL */
+    struct addon_buffer items, nodes, scratch, json; /* of the current call */
+    kiln_record *record;                             /* of the current call, or NULL */
     size_t record_bytes;                       /* roughly what the current call has put in it */
     struct addon_link sessions, handles, jobs; /* the newest first */
     napi_threadsafe_function finished;         /* delivers the result of a job */
@@ -274,8 +278,8 @@ struct addon_export {
 };
 extern const struct addon_export addon_txn_exports[], addon_key_exports[], addon_range_exports[],
     addon_key_format_exports[], addon_record_exports[], addon_index_exports[],
-    addon_packed_exports[], addon_name_exports[], addon_sql_exports[], addon_function_exports[],
-    addon_client_exports[];
+    addon_packed_exports[], addon_name_exports[], addon_json_exports[], addon_sql_exports[],
+    addon_function_exports[], addon_client_exports[];
 
 /* The session with this address.  It throws if the session is busy. */
 struct addon_session *addon_session_of(const struct addon *addon, napi_value address);

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bindings/node/addon/addon.h"
+#include "bindings/node/addon/addon_packed.h"
 
 enum operation {               /* its handle, and its values */
                  OPEN,         /* none; the target, the address of the options */
@@ -617,6 +617,36 @@ js_client(napi_env env, napi_callback_info info)
     return result;
 }
 
+/* clientGet(handle, container, id, timeoutMs) reads a record of a database in this process, without
+ * the detour through JSON.  The result is that of recordGet, or nothing if it cannot be tried. */
+static napi_value
+js_client_get(napi_env env, napi_callback_info info)
+{
+    napi_value argv[4], result = NULL;
+    struct addon *addon = addon_enter(env, info, 4, argv);
+    const struct addon_library *lib = &addon->lib;
+    const struct handle *handle = addon_pointer(env, argv[0]);
+    uint32_t timeout_ms = addon_uint32(env, argv[3]);
+    kiln_container container = 0;
+    kiln_db *db = NULL;
+    kiln_txn *txn = NULL;
+    void *use = NULL;
+
+    if (!addon_values_read(addon, &addon->arguments, 1, &argv[1], 0))
+        return NULL;
+    kiln_status status = lib->kiln_client_db_use(handle->client, &timeout_ms, &db, &use);
+    if (status == KILN_OK)
+        status = db != NULL ? lib->kiln_txn_begin(db, KILN_READ, &txn) : KILN_UNSUPPORTED;
+    if (status == KILN_OK)
+        status = lib->kiln_container_find(txn, addon->arguments.datums[0].data, &container);
+    if (status == KILN_OK)
+        result = addon_record_result(addon, txn, container, addon_uint64(env, argv[2]));
+    if (txn != NULL)
+        lib->kiln_txn_abort(txn);
+    lib->kiln_client_db_release(use);
+    return result;
+}
+
 static napi_value
 js_clients_stop(napi_env env, napi_callback_info info)
 {
@@ -641,4 +671,4 @@ addon_clients_close(struct addon *addon)
 }
 
 const struct addon_export addon_client_exports[] = {
-    {"client", js_client}, {"clientsStop", js_clients_stop}, {0}};
+    {"client", js_client}, {"clientGet", js_client_get}, {"clientsStop", js_clients_stop}, {0}};

@@ -15,7 +15,7 @@
 
 #include "bindings/node/addon/addon_packed.h"
 
-enum { ITEMS_MIN = 128 };
+enum { ITEMS_MIN = 128, ITEMS_MAX = 1 << 30 };
 enum node_kind { NODE_NULL, NODE_ITEM, NODE_LIST };
 
 /* Nodes refer to each other by their index.  Node 0 is a group, so 0 also means none. */
@@ -30,7 +30,7 @@ struct node {
 
 struct decoder {
     struct addon *addon;
-    kiln_txn *txn;
+    kiln_txn *txn; /* NULL: the items have names instead of fields */
     uint64_t stamp;
     const kiln_item *items;
     size_t item_count;
@@ -41,8 +41,9 @@ struct decoder {
 /* Where the next item of a group goes. */
 struct place {
     uint32_t group;
-    uint32_t list; /* the innermost open array, or else the group */
-    uint32_t key;  /* the name from a mark, or 0 */
+    uint32_t list;    /* the innermost open array, or else the group */
+    uint32_t key;     /* the name from a mark, or 0 */
+    kiln_field field; /* of the previous item */
 };
 
 static bool
@@ -116,6 +117,10 @@ item_take(struct decoder *decoder, struct place *place, uint32_t index)
     struct node value = {NODE_ITEM, .item = index};
     uint32_t name = place->key, taken;
 
+    /* An edit may have inserted other members between the elements of an array. */
+    if (item->field != place->field || is_mark(item, KILN_MARK_KEY))
+        place->list = place->group;
+    place->field = item->field;
     if (item->type == KILN_MARK) {
         switch (item->integer) {
         case KILN_MARK_OPEN: value.kind = NODE_LIST; break;
@@ -134,7 +139,9 @@ item_take(struct decoder *decoder, struct place *place, uint32_t index)
     if (place->list != place->group) {
         taken = node_append(decoder, place->list, value);
     } else {
-        if (name == 0)
+        if (decoder->txn == NULL)
+            name = item->field;
+        else if (name == 0)
             name = addon_name_of_field(decoder->addon, decoder->txn, decoder->stamp, item->field);
         if (name == 0)
             return false;
@@ -175,7 +182,7 @@ is_integer_literal(const kiln_item *item)
 
 static bool group_pack(struct decoder *decoder, uint32_t first, uint32_t depth);
 
-/* NOLINTBEGIN(misc-no-recursion): the library limits the depth of groups, and `nesting` the rest */
+/* NOLINTBEGIN(misc-no-recursion): the source of the items limits groups, and `nesting` arrays */
 static bool
 item_pack(struct decoder *decoder, uint32_t index)
 {
@@ -254,18 +261,36 @@ items_read(struct decoder *decoder)
     return addon_check(addon, status);
 }
 
+static bool
+items_pack(struct decoder *decoder)
+{
+    struct addon *addon = decoder->addon;
+
+    if (decoder->item_count > ITEMS_MAX)
+        return addon_fail(addon, KILN_TOOBIG, "a record is too large for JavaScript");
+
+    /* An item has one node, and may turn one member into an array.  Each open group has another. */
+    decoder->node_capacity = 2 * (uint32_t)decoder->item_count + KILN_JSON_DEPTH_MAX + 2;
+    decoder->nodes =
+        addon_buffer_renew(addon, &addon->nodes, decoder->node_capacity * sizeof(struct node));
+    return decoder->nodes != NULL && group_pack(decoder, 0, 0);
+}
+
 bool
 addon_decode_record(struct addon *addon, kiln_txn *txn)
 {
     struct decoder decoder = {.addon = addon, .txn = txn};
 
-    if (!addon_check(addon, addon->lib.kiln_dictionary_stamp(txn, &decoder.stamp)) ||
-        !items_read(&decoder))
-        return false;
+    return addon_check(addon, addon->lib.kiln_dictionary_stamp(txn, &decoder.stamp)) &&
+           items_read(&decoder) && items_pack(&decoder);
+}
 
-    /* An item has one node, and may turn one member into an array.  Each open group has another. */
-    decoder.node_capacity = 2 * (uint32_t)decoder.item_count + KILN_RECORD_DEPTH_MAX + 2;
-    decoder.nodes =
-        addon_buffer_renew(addon, &addon->nodes, decoder.node_capacity * sizeof(struct node));
-    return decoder.nodes != NULL && group_pack(&decoder, 0, 0);
+bool
+addon_decode_named(struct addon *addon)
+{
+    struct decoder decoder = {.addon = addon,
+                              .items = addon->items.data,
+                              .item_count = addon->items.size / sizeof(kiln_item)};
+
+    return items_pack(&decoder);
 }

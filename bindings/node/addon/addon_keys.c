@@ -9,8 +9,6 @@
 
 #include "bindings/node/addon/addon_packed.h"
 
-enum { SMALL_VALUE_BYTES_MAX = 4096 };
-
 struct key_call {
     struct addon *addon;
     kiln_txn *txn;
@@ -67,7 +65,7 @@ js_get(napi_env env, napi_callback_info info)
         return large_get(&call);
     if (status != KILN_OK)
         return addon_engine_result(addon, status, KILN_NOTFOUND);
-    if (value.size > SMALL_VALUE_BYTES_MAX)
+    if (value.size > ADDON_POOLED_BYTES_MAX)
         return addon_value(addon,
                            &(kiln_datum){KILN_BYTES, (uint32_t)value.size, .data = value.data}, 0);
     if (value.size > 0)

@@ -29,7 +29,8 @@ addon_record_prepare(struct addon *addon)
 static void
 memory_limit(struct addon *addon, size_t bytes_max)
 {
-    struct addon_buffer *const buffers[] = {&addon->items, &addon->nodes, &addon->scratch,
+    struct addon_buffer *const buffers[] = {&addon->items,        &addon->nodes,
+                                            &addon->scratch,      &addon->json,
                                             &addon->output.cells, &addon->output.texts};
 
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {

@@ -36,15 +36,38 @@ addon_names_limit(struct addon *addon)
         addon_names_free(&addon->names);
 }
 
-/* FNV-1a */
-static uint32_t
+/* Up to eight bytes.  Together with their size, the result identifies them. */
+static inline uint64_t
+word_of(const uint8_t *bytes, size_t size)
+{
+    uint32_t first, last;
+
+    assert(size <= sizeof(uint64_t));
+    if (size == 0)
+        return 0;
+    if (size < sizeof(first))
+        return (uint64_t)bytes[0] << 16 | (uint64_t)bytes[size / 2] << 8 | bytes[size - 1];
+    memcpy(&first, bytes, sizeof(first));
+    memcpy(&last, bytes + size - sizeof(last), sizeof(last));
+    return (uint64_t)first << 32 | last;
+}
+
+/* Each step can be reversed, so two names of one size up to eight bytes never have one hash. */
+static uint64_t
 hash_of(kiln_slice bytes)
 {
-    uint32_t hash = 2166136261U;
+    uint64_t hash = bytes.size;
 
-    for (size_t i = 0; i < bytes.size; i++)
-        hash = (hash ^ ((const uint8_t *)bytes.data)[i]) * 16777619U;
-    return hash ^ (hash >> 16);
+    for (size_t at = 0; at < bytes.size; at += sizeof(hash)) {
+        const size_t left = bytes.size - at;
+
+        hash ^=
+            word_of((const uint8_t *)bytes.data + at, left < sizeof(hash) ? left : sizeof(hash));
+        hash ^= hash >> 32;
+        hash *= UINT64_C(0x9e3779b97f4a7c15);
+        hash ^= hash >> 32;
+    }
+    return hash;
 }
 
 static bool
@@ -86,7 +109,7 @@ buckets_grow(struct addon *addon)
 }
 
 static uint32_t
-name_add(struct addon *addon, kiln_slice bytes, uint32_t hash)
+name_add(struct addon *addon, kiln_slice bytes, uint64_t hash)
 {
     struct addon_names *names = &addon->names;
     const size_t offset = names->bytes.size;
@@ -100,7 +123,7 @@ name_add(struct addon *addon, kiln_slice bytes, uint32_t hash)
     if (name == NULL)
         return 0;
     memcpy(copy, bytes.data, bytes.size);
-    *name = (struct name){offset, (uint32_t)bytes.size, hash, .is_valid = is_valid_name(bytes)};
+    *name = (struct name){offset, hash, (uint32_t)bytes.size, .is_valid = is_valid_name(bytes)};
     bucket_enter(addon, (uint32_t)names_count(names));
     return (uint32_t)names_count(names);
 }
@@ -111,11 +134,20 @@ name_bytes(const struct addon *addon, const struct name *name)
     return (const char *)addon->names.bytes.data + name->offset;
 }
 
+static bool
+name_matches(const struct addon *addon, const struct name *name, kiln_slice bytes, uint64_t hash)
+{
+    if (name->hash != hash || name->size != bytes.size)
+        return false;
+    return bytes.size <= sizeof(hash) ||
+           memcmp(name_bytes(addon, name), bytes.data, bytes.size) == 0;
+}
+
 uint32_t
 addon_name_number(struct addon *addon, kiln_slice bytes)
 {
     const struct addon_names *names = &addon->names;
-    const uint32_t hash = hash_of(bytes);
+    const uint64_t hash = hash_of(bytes);
     uint32_t number = names->buckets != NULL ? names->buckets[hash & (names->bucket_count - 1)] : 0;
 
     if (bytes.size == 0)
@@ -123,8 +155,7 @@ addon_name_number(struct addon *addon, kiln_slice bytes)
     while (number != 0) {
         const struct name *name = addon_name(addon, number);
 
-        if (name->size == bytes.size &&
-            memcmp(name_bytes(addon, name), bytes.data, bytes.size) == 0)
+        if (name_matches(addon, name, bytes, hash))
             return number;
         number = name->next;
     }

@@ -49,7 +49,8 @@ static_assert(sizeof(struct cell) == 16);
 /* A name, or a *layout*: the list of the names of an object's members.  Each has a number. */
 struct name {
     size_t offset; /* in addon.names.bytes */
-    uint32_t size, hash;
+    uint64_t hash;
+    uint32_t size;
     uint32_t next;  /* with the same bucket, or 0 */
     bool is_valid;  /* a field can have this name */
     uint32_t owner; /* for addon_decode.c: the node of the last member with this name */
@@ -162,6 +163,8 @@ bool addon_has_value(const struct cell *value);
 
 /* Add addon->record to the output, as an object. */
 bool addon_decode_record(struct addon *addon, kiln_txn *txn);
+/* The same for addon->items, in which each `field` is the number of a name. */
+bool addon_decode_named(struct addon *addon);
 
 /* ---- addon_records.c ---- */
 

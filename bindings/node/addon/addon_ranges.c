@@ -18,6 +18,8 @@ struct batch {
     size_t offsets[2 * ENTRIES_MAX + 1];
     uint8_t bytes[];
 };
+static_assert(sizeof(struct batch) + ADDON_POOLED_BYTES_MAX <=
+              sizeof((struct addon_outcome){}.bytes));
 
 struct range_call {
     struct addon *addon;
@@ -143,7 +145,7 @@ js_range_next(napi_env env, napi_callback_info info)
     kiln_entries entries = {.size = sizeof(entries),
                             .flags = (flags & ADDON_SCAN_KEYS) != 0 ? KILN_ENTRIES_KEYS : 0,
                             .bytes = batch->bytes,
-                            .bytes_capacity = sizeof(addon->outcome->bytes) - sizeof(*batch),
+                            .bytes_capacity = ADDON_POOLED_BYTES_MAX,
                             .offsets = batch->offsets,
                             .capacity = addon_uint32(env, argv[2])};
 
