@@ -48,6 +48,9 @@ triggers_count(struct census *census)
 {
     kiln_sql *sql = census->row->sql;
     sqlite3_stmt *triggers = NULL;
+
+    if (sql->copies_table) /* the row is one of CREATE TABLE AS */
+        return KILN_OK;
     int code =
         sqlite3_prepare_v2(sql->sqlite, "SELECT sql FROM sqlite_temp_master WHERE type = 'trigger'",
                            -1, &triggers, NULL);

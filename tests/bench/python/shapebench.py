@@ -36,9 +36,26 @@ class Shape(NamedTuple):
         return self.writes and not self.values
 
 
-def shapes_read() -> list[Shape]:
+def wide_table() -> list[Shape]:
+    """A table of 300 columns, with a row for every 25 of the largest tables."""
+    columns = ", ".join(f"c{n} {'INTEGER' if n % 3 else 'TEXT'}" for n in range(1, 301))
+    values = ", ".join(f"i * {n} % 1009" if n % 3 else f"'v' || (i * {n} % 997)"
+                       for n in range(1, 301))
+    return [Shape("table", f"CREATE TABLE wide(id INTEGER PRIMARY KEY, {columns})", ""),
+            Shape("rows", "WITH s(i) AS (SELECT ?1 UNION ALL SELECT i + 1 FROM s WHERE i < ?2) "
+                  f"INSERT INTO wide SELECT i / 25, {values} FROM s WHERE i % 25 = 0", "")]
+
+
+def set_read(name: str) -> list[Shape]:
+    if name == "shapes":
+        return shapes_read("tests/unit/sql/shapes.txt")
+    return [*shapes_read("tests/bench/python/features_schema.txt"), *wide_table(),
+            *shapes_read(f"tests/bench/python/features_{name}.txt")]
+
+
+def shapes_read(path: str) -> list[Shape]:
     shapes = []
-    for line in (ROOT / "tests/unit/sql/shapes.txt").read_text().splitlines():
+    for line in (ROOT / path).read_text().splitlines():
         if line and not line.startswith("#"):
             name, _, rest = line.partition(": ")
             text, _, values = rest.partition(" -- ")
@@ -137,6 +154,8 @@ class Sides:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("shapes", nargs="*", default=["*"], help="names or shell patterns")
+    parser.add_argument("--set", choices=("shapes", "tuned", "fresh"), default="shapes",
+                        help="the statements of ORMs, or one of two sets of other features")
     parser.add_argument("--rows", type=int, default=50000, help="of the largest tables")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=0.02, help="of one round of one shape")
@@ -144,14 +163,14 @@ def main() -> None:
     parser.add_argument("--spelling", choices=SPELLINGS, default="plain",
                         help="how queries name their tables; all but plain omit the writes")
     options = parser.parse_args()
-    lines = shapes_read()
+    lines = set_read(options.set)
     shapes = [shape for shape in lines if shape.name not in ("table", "rows")
               and any(fnmatch.fnmatch(shape.name, pattern) for pattern in options.shapes)]
     if options.spelling != "plain":
         shapes = [respell(shape, options.spelling, tables_of(lines)) for shape in shapes
                   if not shape.writes]
     if not shapes or options.rounds < 1 or options.rows <= SMALL_ROWS:
-        parser.error(f"it needs a shape of shapes.txt, a round, and more than {SMALL_ROWS} rows")
+        parser.error(f"it needs a shape of the set, a round, and more than {SMALL_ROWS} rows")
     print(f"{versions()}; microseconds of CPU time for each statement; {options.rows} rows")
     print(f"{'':24}{'kiln':>12}{'sqlite3':>12}{'ratio':>9}")
     with tempfile.TemporaryDirectory() as directory:
