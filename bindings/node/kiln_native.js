@@ -159,8 +159,8 @@ function known(options, names) {
 
 const TWO_32 = 2 ** 32;
 // An array's own `length` may be any property of the program's.
-const lengthOf =
-    Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), 'length').get;
+const lengthOf = /** @type {() => number} */ (
+    Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), 'length').get);
 
 // A piece of a Buffer with its address; with a layout, an array of structs.
 class Block {

@@ -84,6 +84,7 @@ is_valid_name(kiln_slice bytes)
 static void
 bucket_enter(struct addon *addon, uint32_t number)
 {
+    assert(addon->names.buckets != NULL);
     struct name *name = addon_name(addon, number);
     uint32_t *bucket = &addon->names.buckets[name->hash & (addon->names.bucket_count - 1)];
 
@@ -166,11 +167,10 @@ uint32_t
 addon_name_of_field(struct addon *addon, kiln_txn *txn, uint64_t stamp, kiln_field field)
 {
     struct addon_field_name *known = &addon->names.fields[field % ADDON_FIELD_NAMES];
-    char text[KILN_NAME_MAX + 1];
 
     if (stamp != 0 && known->stamp == stamp && known->field == field)
         return known->name;
-    text[0] = '\0';
+    char text[KILN_NAME_MAX + 1] = "";
     if (field != 0 &&
         !addon_check(addon, addon->lib.kiln_field_name(txn, field, text, sizeof(text))))
         return 0;

@@ -96,7 +96,8 @@ js_record_upsert(napi_env env, napi_callback_info info)
  * which each name is followed by its position, or by null. */
 struct given_edit {
     const struct cell *path, *value;
-    const struct cell *name, *nth; /* of the last step; NULL in an empty path */
+    const struct cell *name; /* of the last step; NULL in an empty path */
+    bool has_position;       /* in the last step */
 };
 
 static bool
@@ -121,7 +122,7 @@ edit_items_add(struct encoder *encoder, uint32_t kind, const struct given_edit *
     case KILN_EDIT_REMOVE: return true;
     case KILN_EDIT_INCREMENT: return amount_add(encoder, given);
     case KILN_EDIT_SET:
-        if (given->nth->type == CELL_NULL)
+        if (!given->has_position)
             return addon_encode_member(encoder, given->name, given->value, 0);
         return addon_encode_occurrences(encoder, given->name, given->value, 0);
     default: return addon_encode_record(encoder, given->value);
@@ -136,7 +137,7 @@ edit_path_add(struct encoder *encoder, const struct given_edit *given, kiln_edit
     struct addon *addon = encoder->addon;
     const bool defines = edit->kind != KILN_EDIT_REMOVE && edit->kind != KILN_EDIT_INSERT;
     const bool replaces = edit->kind == KILN_EDIT_REMOVE || edit->kind == KILN_EDIT_SET;
-    const bool is_every = replaces && given->nth->type == CELL_NULL;
+    const bool is_every = replaces && !given->has_position;
     const struct cell *name = given->path + 1;
     kiln_item field;
 
@@ -169,9 +170,9 @@ edit_encode(struct encoder *encoder, const struct cell *kind, kiln_edit *edit_ou
     struct given_edit given = {.path = cell_next(kind), .value = cell_next(cell_next(kind))};
     const size_t size_before = encoder->addon->items.size;
 
-    for (const struct cell *at = given.path + 1; at != given.value; at = cell_next(given.nth)) {
+    for (const struct cell *at = given.path + 1; at != given.value; at = cell_next(cell_next(at))) {
         given.name = at;
-        given.nth = cell_next(at);
+        given.has_position = cell_next(at)->type != CELL_NULL;
     }
     *edit_out = (kiln_edit){.kind = (uint32_t)kind->real};
     assert(given.name != NULL || edit_out->kind == KILN_EDIT_APPEND);
