@@ -177,9 +177,9 @@ accelerator_exec(PyObject *module)
                                                    [TYPE_EXPORT] = &export_spec,
                                                    [TYPE_ITEMS] = &items_spec};
     static PyMethodDef *const functions[] = {
-        key_functions,       value_functions,     client_functions, remote_functions,
-        session_functions,   finalizer_functions, encode_functions, decode_functions,
-        container_functions, connection_functions};
+        key_functions,       value_functions,     client_functions,    remote_functions,
+        session_functions,   finalizer_functions, encode_functions,    decode_functions,
+        container_functions, range_functions,     connection_functions};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < NAME_COUNT; i++) {

@@ -46,7 +46,9 @@
     X(kiln_container_field_find) X(kiln_record_new) X(kiln_record_free) X(kiln_record_clear) \
     X(kiln_record_append) X(kiln_record_items_marked) X(kiln_record_version) X(kiln_record_get) \
     X(kiln_record_add) X(kiln_record_upsert) X(kiln_record_update_if) X(kiln_record_cursor_next) \
-    X(kiln_record_cursor_prev)
+    X(kiln_record_cursor_prev) X(kiln_value_append) X(kiln_compare_swap) X(kiln_range_split) \
+    X(kiln_cursor_bounds) X(kiln_cursor_next_many) X(kiln_cursor_prev_many) \
+    X(kiln_index_cursor_open_range) X(kiln_index_cursor_next_many) X(kiln_index_cursor_close)
 #define CLIENT_FUNCTIONS(X) \
     X(kiln_client_batch_new) X(kiln_client_batch_words) X(kiln_client_batch_free) \
     X(kiln_client_reply_free) X(kiln_client_sql_open) X(kiln_client_sql_next) \
@@ -145,6 +147,41 @@ succeeded(PyObject *result)
     return result != NULL;
 }
 
+static inline PyObject *
+bytes_new(const void *data, size_t size)
+{
+    return PyBytes_FromStringAndSize(data, (Py_ssize_t)size);
+}
+
+/* Both are moved, and may be NULL after an error. */
+static inline PyObject *
+pair_new(PyObject *key, PyObject *value)
+{
+    PyObject *pair = key != NULL && value != NULL ? PyTuple_New(2) : NULL;
+
+    if (pair == NULL) {
+        Py_XDECREF(key);
+        Py_XDECREF(value);
+        return NULL;
+    }
+    (void)PyTuple_SetItem(pair, 0, key);
+    (void)PyTuple_SetItem(pair, 1, value);
+    return pair;
+}
+
+/* Borrow the contents of bytes.  None and NULL give a slice without data. */
+static inline bool
+slice_read(PyObject *bytes, kiln_slice *slice_out)
+{
+    char *data = NULL;
+    Py_ssize_t size = 0;
+
+    if (bytes != NULL && bytes != Py_None && PyBytes_AsStringAndSize(bytes, &data, &size) != 0)
+        return false;
+    *slice_out = (kiln_slice){data, (size_t)size};
+    return true;
+}
+
 /* ---- accelerator.c --------------------------------------------------------------------------- */
 
 /* Copy the pointer that a ctypes object holds. */
@@ -172,7 +209,7 @@ void exception_raise(PyObject *exception);
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec, export_spec;
 extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
 extern PyType_Spec items_spec;
-extern PyMethodDef encode_functions[], decode_functions[], container_functions[];
+extern PyMethodDef encode_functions[], decode_functions[], container_functions[], range_functions[];
 extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[];
 
 #endif

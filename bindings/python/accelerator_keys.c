@@ -6,7 +6,7 @@
  */
 #include "accelerator_txn.h"
 
-enum operation { PUT, GET, DELETE, FIND, MOVE };
+enum operation { PUT, APPEND, SWAP, GET, DELETE, FIND, MOVE };
 
 /* As in kiln/_collections.py.  The odd ones move towards smaller keys. */
 enum move { FIRST, LAST, NEXT, PREV, SEEK, SEEK_BEFORE, MOVE_COUNT };
@@ -30,8 +30,10 @@ struct call {
     const struct state *state;
     enum operation operation;
     enum move move;
-    PyObject *collection;          /* borrowed; for MOVE it is the place */
-    PyObject *key, *value, *flags; /* only PUT has the last two */
+    PyObject *collection; /* borrowed; for MOVE it is the place */
+    PyObject *key;
+    PyObject *value, *expected; /* bytes; or None for SWAP; or NULL */
+    uint32_t flags;             /* of PUT */
     kiln_txn *txn;
 };
 
@@ -52,63 +54,43 @@ call_handler(const struct call *call, kiln_status status)
 static PyObject *
 call_engine(const struct call *call)
 {
-    const struct state *state = call->state;
-    char *key = NULL, *value = NULL;
-    Py_ssize_t key_size = 0, value_size = 0;
-    uint32_t coll = 0, flags = 0;
-    bool ok = attribute_read(state, call->collection, NAME__coll, &coll) &&
-              PyBytes_AsStringAndSize(call->key, &key, &key_size) == 0;
-    if (ok && call->operation == PUT) {
-        flags = (uint32_t)PyLong_AsUnsignedLong(call->flags);
-        ok = PyBytes_AsStringAndSize(call->value, &value, &value_size) == 0;
-    }
-    if (!ok)
-        return NULL;
-
+    kiln_txn *txn = call->txn;
+    kiln_slice key, value, expected;
     kiln_status status;
-    kiln_slice found = {0};
-    uint64_t size;
-    assert(call->txn != NULL);
+    uint64_t size = 0;
+    uint32_t coll;
+
+    assert(txn != NULL);
+    if (!attribute_read(call->state, call->collection, NAME__coll, &coll) ||
+        !slice_read(call->key, &key))
+        return NULL;
+    if (!slice_read(call->value, &value) || !slice_read(call->expected, &expected))
+        return NULL;
     PyThreadState *saved = PyEval_SaveThread();
-    if (call->operation == PUT)
-        status = lib.kiln_put(call->txn, coll, key, key_size, value, value_size, flags);
-    else if (call->operation == GET)
-        status = lib.kiln_get(call->txn, coll, key, key_size, &found);
-    else if (call->operation == DELETE)
-        status = lib.kiln_delete(call->txn, coll, key, key_size);
-    else
-        status = lib.kiln_value_size(call->txn, coll, key, key_size, &size);
+
+    switch (call->operation) {
+    case PUT:
+        status = lib.kiln_put(txn, coll, key.data, key.size, value.data, value.size, call->flags);
+        break;
+    case APPEND:
+        status = lib.kiln_value_append(txn, coll, key.data, key.size, &value, &size);
+        break;
+    case SWAP:
+        status = lib.kiln_compare_swap(txn, coll, key.data, key.size, &expected, &value);
+        break;
+    case GET: status = lib.kiln_get(txn, coll, key.data, key.size, &value); break;
+    case DELETE: status = lib.kiln_delete(txn, coll, key.data, key.size); break;
+    default: status = lib.kiln_value_size(txn, coll, key.data, key.size, &size); break;
+    }
     PyEval_RestoreThread(saved);
 
-    if (call->operation == PUT)
-        return status_check(state, status) ? NONE : NULL;
+    if (call->operation <= SWAP && !status_check(call->state, status))
+        return NULL;
     if (status != KILN_OK)
         return call_handler(call, status);
-    assert(found.data != NULL || found.size == 0);
-    if (call->operation == GET)
-        return PyBytes_FromStringAndSize(found.data, (Py_ssize_t)found.size);
-    return Py_NewRef(Py_True);
-}
-
-static PyObject *
-pair_new(PyObject *key, PyObject *value)
-{
-    PyObject *pair = key != NULL && value != NULL ? PyTuple_New(2) : NULL;
-
-    if (pair == NULL) {
-        Py_XDECREF(key);
-        Py_XDECREF(value);
-        return NULL;
-    }
-    (void)PyTuple_SetItem(pair, 0, key);
-    (void)PyTuple_SetItem(pair, 1, value);
-    return pair;
-}
-
-static PyObject *
-bytes_new(const void *data, size_t size)
-{
-    return PyBytes_FromStringAndSize(data, (Py_ssize_t)size);
+    if (call->operation == APPEND)
+        return PyLong_FromUnsignedLongLong(size);
+    return call->operation == GET ? bytes_new(value.data, value.size) : Py_NewRef(Py_True);
 }
 
 static kiln_status
@@ -162,30 +144,62 @@ bytes_take(const struct state *state, PyObject *data)
     return PyObject_CallFunctionObjArgs(state->imports[IMPORT_as_bytes], data, NULL);
 }
 
-/* `args` is (collection, key), and for PUT (collection, key, value, flags). */
+static PyObject *
+bytes_or_none_take(const struct state *state, PyObject *data)
+{
+    return data == Py_None ? NONE : bytes_take(state, data);
+}
+
+/* After the key, PUT has (value, flags), APPEND has (data), and SWAP has (expected, desired). */
+static bool
+values_take(struct call *call, PyObject *const *args)
+{
+    switch (call->operation) {
+    case PUT: call->flags = (uint32_t)PyLong_AsUnsignedLong(args[1]); [[fallthrough]];
+    case APPEND: call->value = bytes_take(call->state, args[0]); return call->value != NULL;
+    case SWAP:
+        call->expected = bytes_or_none_take(call->state, args[0]);
+        call->value = call->expected != NULL ? bytes_or_none_take(call->state, args[1]) : NULL;
+        return call->value != NULL;
+    default: return true;
+    }
+}
+
+/* `args` begins with (collection, key). */
 static PyObject *
 call_run(PyObject *module, enum operation operation, PyObject *const *args, Py_ssize_t count)
 {
+    static const Py_ssize_t counts[] = {
+        [PUT] = 4, [APPEND] = 3, [SWAP] = 4, [GET] = 2, [DELETE] = 2, [FIND] = 2};
     const struct state *state = PyModule_GetState(module);
-    const Py_ssize_t expected = operation == PUT ? 4 : 2;
+    const bool writes = operation != GET && operation != FIND;
     struct guard guard;
 
-    if (!arguments_check("an operation", count, expected, expected))
+    if (!arguments_check("an operation", count, counts[operation], counts[operation]))
         return NULL;
     struct call call = {.state = state, .operation = operation, .collection = args[0]};
-    bool ok = guard_enter_of(&guard, state, args[0], operation == PUT || operation == DELETE) &&
-              (call.key = bytes_take(state, args[1])) != NULL;
 
-    if (ok && operation == PUT) {
-        call.flags = args[3];
-        ok = (call.value = bytes_take(state, args[2])) != NULL;
-    }
+    if (guard_enter_of(&guard, state, args[0], writes))
+        call.key = bytes_take(state, args[1]);
     call.txn = guard.txn;
-    PyObject *result = ok ? call_engine(&call) : NULL;
+    PyObject *result = call.key != NULL && values_take(&call, args + 2) ? call_engine(&call) : NULL;
 
     Py_XDECREF(call.key);
     Py_XDECREF(call.value);
+    Py_XDECREF(call.expected);
     return guard_leave(&guard, result);
+}
+
+static PyObject *
+accelerator_append(PyObject *module, PyObject *const *args, Py_ssize_t count)
+{
+    return call_run(module, APPEND, args, count);
+}
+
+static PyObject *
+accelerator_swap(PyObject *module, PyObject *const *args, Py_ssize_t count)
+{
+    return call_run(module, SWAP, args, count);
 }
 
 static PyObject *
@@ -277,28 +291,6 @@ accelerator_cursor_methods(PyObject *module, PyObject *type)
     return child_name != NULL ? methods_add(type, methods) : NULL;
 }
 
-/* Take a filled kiln_entries, and return its pairs, or its keys if it has KILN_ENTRIES_KEYS. */
-static PyObject *
-accelerator_entries(PyObject *module, PyObject *pointer)
-{
-    const kiln_entries *entries;
-
-    (void)module;
-    if (!pointer_read(pointer, &entries))
-        return NULL;
-    const char *bytes = entries->bytes;
-    PyObject *list = PyList_New((Py_ssize_t)entries->count);
-    for (size_t i = 0; list != NULL && i < entries->count; i++) {
-        const size_t *at = &entries->offsets[2 * i];
-        PyObject *item = bytes_new(bytes + at[0], at[1] - at[0]);
-        if ((entries->flags & KILN_ENTRIES_KEYS) == 0)
-            item = pair_new(item, bytes_new(bytes + at[1], at[2] - at[1]));
-        if (item == NULL || PyList_SetItem(list, (Py_ssize_t)i, item) != 0)
-            reference_set(&list, NULL);
-    }
-    return list;
-}
-
 static int
 place_traverse(PyObject *self, visitproc visit, void *arg)
 {
@@ -352,10 +344,11 @@ PyType_Spec place_spec = {
 
 PyMethodDef key_functions[] = {
     {"_put", METHOD(accelerator_put), METH_FASTCALL, NULL},
+    {"_append", METHOD(accelerator_append), METH_FASTCALL, NULL},
+    {"_swap", METHOD(accelerator_swap), METH_FASTCALL, NULL},
     {"_lookup", METHOD(accelerator_lookup), METH_FASTCALL, NULL},
     {"_discard", METHOD(accelerator_discard), METH_FASTCALL, NULL},
     {"_contains", METHOD(accelerator_contains), METH_FASTCALL, NULL},
     {"cursor_methods", accelerator_cursor_methods, METH_O, NULL},
-    {"entries", accelerator_entries, METH_O, NULL},
     {NULL, NULL, 0, NULL},
 };

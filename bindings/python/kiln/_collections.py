@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """Collections: ordered mappings of bytes to bytes."""
 import ctypes as ct
 import io
@@ -28,12 +29,27 @@ Bounds = tuple[bytes | None, bytes | None]
 
 _BATCH = 4096  # entries in one call of the library
 _BATCH_BYTES = 1 << 18
+_FIRST_GETS = 16  # of get_many, which then knows the size of the values
 _COUNTED_KEYS = 10_000  # by a range delete
 _SCAN_BATCH = 512  # more pairs at once would start the garbage collector
 _FIRST, _LAST, _SEEK, _SEEK_BEFORE = 0, 1, 4, 5  # as in accelerator_keys.c
 _ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
 _SIZE_T = "L"  # the code of array for size_t and for pointers
-_entries: Callable[[ct.c_void_p], list[Any]] = accelerator.entries
+
+
+# These run inside a call of the transaction (accelerator_ranges.c).
+@accelerated
+def _cursor_entries(cursor: ct.c_void_p, capacity: int, flags: int, reverse: bool, /) -> list[Any]:
+    """Pairs, or keys with KILN_ENTRIES_KEYS; none at the end."""
+
+
+@accelerated
+def _cursor_bounds(cursor: ct.c_void_p, low: bytes | None, high: bytes | None, /) -> None: ...
+
+
+@accelerated
+def _range_points(txn: ct.c_void_p, coll: int, low: bytes | None, high: bytes | None, count: int,
+                  /) -> list[Pair]: ...
 
 
 def batches(things: Iterable[T], size: int) -> Iterator[list[T]]:
@@ -69,34 +85,13 @@ class _Slices:
         self._as_parameter_ = ct.c_void_p(self._words.buffer_info()[0])
 
 
-class _Entries:
-    """A kiln_entries with its memory."""
-
-    def __init__(self, capacity: int, flags: int = 0) -> None:
-        self._offsets = array(_SIZE_T, [0]) * (2 * capacity + 1)
-        self._bytes = ct.create_string_buffer(min(256 * capacity, _BATCH_BYTES))
-        self._entries = sized(c.kiln_entries, flags=flags, capacity=capacity,
-                              offsets=self._offsets.buffer_info()[0])
-        self.capacity = capacity
-
-    def fill(self, function: Any, *arguments: object) -> list[Any]:
-        """Pairs, or keys with KILN_ENTRIES_KEYS; none at the end."""
-        entries = self._entries
-        while True:
-            entries.bytes, entries.bytes_capacity = ct.addressof(self._bytes), len(self._bytes)
-            status = function(*arguments, ct.byref(entries))
-            if status != c.KILN_TRUNCATED:
-                break
-            self._bytes = ct.create_string_buffer(entries.bytes_needed)
-        return _entries(ct.c_void_p(ct.addressof(entries))) if found(status) else []
-
-
 def _key_of(item: bytes | Pair) -> bytes:
     return item if isinstance(item, bytes) else item[0]
 
 
 def _bounds(start: Bytes | None, stop: Bytes | None, prefix: Bytes | None) -> Bounds:
-    low, high = (None if bound is None else as_bytes(bound) for bound in (start, stop))
+    low = None if start is None else as_bytes(start)
+    high = None if stop is None else as_bytes(stop)
     if prefix is not None:
         prefix = as_bytes(prefix)
         low = max(low or b"", prefix)
@@ -281,15 +276,20 @@ class Collection(MutableMapping[bytes, bytes]):
     def get_many(self, keys: Iterable[Bytes]) -> list[bytes | None]:
         """The values of keys in their order, with None for those that are absent."""
         values: list[bytes | None] = []
-        for batch in batches(_copies(keys), _BATCH):
-            values += self._get_many(batch)
+        rest, count, value_bytes = _copies(keys), _FIRST_GETS, 256
+        while batch := list(islice(rest, count)):
+            found_values = self._get_many(batch, value_bytes)
+            values += found_values
+            # The values pass through a buffer, which should stay in the processor's cache.
+            value_bytes = sum(map(len, filter(None, found_values))) // len(batch) * 5 // 4 + 64
+            count = max(_FIRST_GETS, min(_BATCH, _BATCH_BYTES // value_bytes))
         return values
 
     @reading
-    def _get_many(self, keys: list[bytes]) -> list[bytes | None]:
+    def _get_many(self, keys: list[bytes], value_bytes: int) -> list[bytes | None]:
         slices, offsets = _Slices(keys), array(_SIZE_T, [0]) * (2 * len(keys))
         values = sized(c.kiln_values, offsets=offsets.buffer_info()[0])
-        status, values.bytes_needed = c.KILN_TRUNCATED, 256 * len(keys)
+        status, values.bytes_needed = c.KILN_TRUNCATED, value_bytes * len(keys)
         while status == c.KILN_TRUNCATED:
             buffer = ct.create_string_buffer(values.bytes_needed)
             values.bytes, values.bytes_capacity = ct.addressof(buffer), len(buffer)
@@ -298,7 +298,8 @@ class Collection(MutableMapping[bytes, bytes]):
         if status == c.KILN_TOOBIG:  # a value is too large to be lent
             return [self._get(key) for key in keys]
         check(status)
-        data, ends = bytes(memoryview(buffer)[:values.bytes_needed]), iter(offsets.tolist())
+        data: Any = buffer  # a slice of it is bytes
+        ends = iter(offsets.tolist())
         return [None if begin == _ABSENT else data[begin:end] for begin, end in zip(ends, ends)]
 
     def delete_many(self, keys: Iterable[Bytes]) -> int:
@@ -381,19 +382,14 @@ class Collection(MutableMapping[bytes, bytes]):
         if not 1 <= pieces <= c.KILN_POINTS_MAX + 1:
             raise InvalidError(f"pieces must be 1 to {c.KILN_POINTS_MAX + 1}, not {pieces}")
         low, high = _bounds(start, stop, prefix)
-        points = [] if pieces == 1 else _Entries(pieces - 1).fill(
-            lib.kiln_range_split, self._txn, self._coll, ct.byref(Slice(low)),
-            ct.byref(Slice(high)))
+        points = _range_points(self._txn, self._coll, low, high, pieces - 1) if pieces > 1 else []
         return list(pairwise([low, *map(operator.itemgetter(0), points), high]))
 
     # ---- a new value of the old one ----
 
-    @writing
     def append(self, key: Bytes, data: Bytes) -> int:
         """Put bytes behind a value, which is made if it is absent; returns its new size."""
-        key = as_bytes(key)
-        return number(lib.kiln_value_append, self._txn, self._coll, key, len(key),
-                      ct.byref(Slice(data)))
+        return _append(self, key, data)
 
     @writing
     def overwrite(self, key: Bytes, offset: int, data: Bytes) -> None:
@@ -402,12 +398,9 @@ class Collection(MutableMapping[bytes, bytes]):
         check(lib.kiln_value_overwrite(self._txn, self._coll, key, len(key), unsigned(offset),
                                        ct.byref(Slice(data))))
 
-    @writing
     def compare_swap(self, key: Bytes, expected: Bytes | None, desired: Bytes | None) -> None:
         """Set `desired` if the value is `expected`, else ConflictError; None is an absent key."""
-        key = as_bytes(key)
-        check(lib.kiln_compare_swap(self._txn, self._coll, key, len(key),
-                                    ct.byref(Slice(expected)), ct.byref(Slice(desired))))
+        _swap(self, key, expected, desired)
 
     def merge(self, key: Bytes, function: Callable[[bytes | None], Bytes | None]) -> None:
         """Replace a value by function(value); None is an absent key."""
@@ -448,7 +441,9 @@ class Collection(MutableMapping[bytes, bytes]):
 
 
 # These are calls of the transaction (accelerator_keys.c).
-_put: Callable[[Collection, Bytes, Bytes, int], None] = accelerator._put
+_put: Callable[[Collection, Bytes, Bytes, int], object] = accelerator._put
+_append: Callable[[Collection, Bytes, Bytes], int] = accelerator._append
+_swap: Callable[[Collection, Bytes, Bytes | None, Bytes | None], object] = accelerator._swap
 _lookup: Callable[[Collection, Bytes], bytes | None] = accelerator._lookup
 _discard: Callable[[Collection, Bytes], bool] = accelerator._discard
 _contains: Callable[[Collection, Bytes], bool] = accelerator._contains
@@ -525,8 +520,7 @@ class _Place(CursorFields, Child):
             self.key = None
             self._handle.scans.pop(self, None)
             return None
-        pair: Pair = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many,
-                                                           self.pointer)[0]
+        pair: Pair = _cursor_entries(self.pointer, 1, c.KILN_ENTRIES_HERE, False)[0]
         self.key, self._handle.scans[self] = pair[0], self.meets
         return pair
 
@@ -556,7 +550,7 @@ class Cursor:
         self._pointer = self._child.pointer
         check(lib.kiln_cursor_open(self._handle.pointer, self._collection._coll, flags,
                                    ct.byref(self._pointer)))
-        check(lib.kiln_cursor_bounds(self._pointer, *(Slice(bound) for bound in self._bounds)))
+        _cursor_bounds(self._pointer, *self._bounds)
 
     def close(self) -> None:
         """Let the cursor go; that may be done more than once."""
@@ -611,17 +605,15 @@ class Cursor:
         check(lib.kiln_cursor_delete(self._alive()))
 
     @reading
-    def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[Any]:
+    def _fill(self, capacity: int, flags: int, reverse: bool, last: bytes | None) -> list[Any]:
         """The batch behind the key `last`; after a change the cursor may be anywhere."""
-        step = lib.kiln_cursor_prev_many if reverse else lib.kiln_cursor_next_many
         if last is not None and self._changes != self._handle.changes:
             low, high = self._bounds
-            check(lib.kiln_cursor_bounds(self._pointer, Slice(low if reverse else last),
-                                         Slice(last if reverse else high)))
+            _cursor_bounds(self._pointer, low if reverse else last, last if reverse else high)
         self._changes = self._handle.changes
-        items = entries.fill(step, self._pointer)
+        items = _cursor_entries(self._pointer, capacity, flags, reverse)
         if items and _key_of(items[0]) == last:
-            items = items[1:] or entries.fill(step, self._pointer)
+            items = items[1:] or _cursor_entries(self._pointer, capacity, flags, reverse)
         if not items:
             self._collection._has(c.KILN_NOTFOUND)
         return items
@@ -631,10 +623,10 @@ class Cursor:
 
         The finalizer closes the cursor.  A `finally` here would discard a signal's exception.
         """
-        handle, place, entries = self._handle, self._child, _Entries(16, flags)
+        handle, place, capacity = self._handle, self._child, 16
         assert place is not None
         place.is_reverse, handle.scans[place] = reverse, place.meets
-        while items := self._fill(entries, reverse, place.key):
+        while items := self._fill(capacity, flags, reverse, place.key):
             changes = self._changes
             if handle.write:
                 for item in items:
@@ -645,9 +637,7 @@ class Cursor:
             else:
                 place.key = _key_of(items[-1])
                 yield from items
-            capacity = 2 if handle.changes != changes else min(4 * entries.capacity, _SCAN_BATCH)
-            if capacity != entries.capacity:
-                entries = _Entries(capacity, flags)
+            capacity = 2 if handle.changes != changes else min(4 * capacity, _SCAN_BATCH)
 
 
 accelerator.cursor_methods(Cursor)

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """Indexes, their ranges, and pages of those."""
 import ctypes as ct
 import enum
@@ -8,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _native as c
+from ._accelerate import accelerated
 from ._dictionary import Items, Record, Type, decode_record, fitting, item_values, name_of
 from ._handles import Child, TxnHandle, reading, writing
 from ._library import (Bytes, InvalidError, Slice, as_bytes, as_name, check, decode, found, lib,
@@ -65,6 +67,11 @@ class Page(NamedTuple):
     """Records of a range, and the `after` that gives the next page; None on the last one."""
     records: list[Record]
     after: bytes | None
+
+
+@accelerated
+def _index_first(index: "Index", equal: Items, /) -> Record | None:
+    """A call of the transaction (accelerator_ranges.c)."""
 
 
 class Index:
@@ -158,7 +165,10 @@ class Index:
 
     def get(self, *equal: Any) -> Record | None:
         """The first record with these values in the leading parts, or None."""
-        return self.range(*equal).first()
+        record = _index_first(self, self._items(equal, 0)) if self._parts else None
+        if record is None and (not self._parts or self._transaction._may_have_lost):
+            return self.range(*equal).first()  # it reads the parts, and reports a dropped index
+        return record
 
     def __iter__(self) -> Iterator[Record]:
         return iter(self.range())

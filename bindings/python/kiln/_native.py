@@ -401,19 +401,6 @@ class kiln_edit(ct.Structure):
     ]
 
 
-class kiln_entries(ct.Structure):
-    _fields_ = [
-        ("size", ct.c_size_t),
-        ("flags", ct.c_uint32),
-        ("bytes", ct.c_void_p),
-        ("bytes_capacity", ct.c_size_t),
-        ("offsets", ct.c_void_p),
-        ("capacity", ct.c_size_t),
-        ("count", ct.c_size_t),
-        ("bytes_needed", ct.c_size_t),
-    ]
-
-
 class kiln_error(ct.Structure):
     _fields_ = [
         ("status", ct.c_int),
@@ -990,8 +977,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_column_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_commit_wait": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32, ct.c_void_p]),
     "kiln_compact": (ct.c_int, [ct.c_void_p, kiln_compact_progress, ct.c_void_p]),
-    "kiln_compare_swap": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
-        ct.c_void_p, ct.c_void_p]),
     "kiln_container_compress": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
     "kiln_container_compression": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_container_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
@@ -1014,12 +999,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_copy": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_counter_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_int64,
         ct.c_void_p]),
-    "kiln_cursor_bounds": (ct.c_int, [ct.c_void_p, kiln_slice, kiln_slice]),
     "kiln_cursor_close": (None, [ct.c_void_p]),
     "kiln_cursor_delete": (ct.c_int, [ct.c_void_p]),
-    "kiln_cursor_next_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
-    "kiln_cursor_prev_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_db_cache_set": (ct.c_int, [ct.c_void_p, ct.c_uint64]),
     "kiln_delete_blind": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
@@ -1110,8 +1092,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
         ct.c_void_p]),
     "kiln_range_estimate": (ct.c_int, [ct.c_void_p, ct.c_uint32, kiln_slice, kiln_slice,
         ct.c_void_p]),
-    "kiln_range_split": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
-        ct.c_void_p]),
     "kiln_receipt_descriptor": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_receipt_free": (None, [ct.c_void_p]),
     "kiln_receipt_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -1168,8 +1148,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_txn_renew": (ct.c_int, [ct.c_void_p]),
     "kiln_txn_rollback": (ct.c_int, [ct.c_void_p]),
     "kiln_vacuum": (ct.c_int, [ct.c_void_p, kiln_vacuum_progress, ct.c_void_p]),
-    "kiln_value_append": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
-        ct.c_void_p, ct.c_void_p]),
     "kiln_value_overwrite": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_uint64, ct.c_void_p]),
     "kiln_value_read": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_uint64,

@@ -26,6 +26,7 @@ def operations(coll: kiln.Collection) -> list[Callable[[Any], object]]:
     """Each takes a key.  In this order they all succeed, and leave the key absent."""
     return [lambda key: coll.insert(key, b"1"), lambda key: coll.replace(key, b"2"),
             lambda key: operator.setitem(coll, key, b"3"), coll.get, coll.__getitem__,
+            lambda key: coll.append(key, b"4"), lambda key: coll.compare_swap(key, b"34", b""),
             coll.__contains__, coll.__delitem__, coll.discard]
 
 
@@ -49,7 +50,7 @@ class SingleKeys(Case):
     def test_arguments_and_results(self) -> None:
         for kind in bytes, bytearray, memoryview, type("Subclass", (bytes,), {}):
             self.assertEqual([operation(kind(b"a\0b")) for operation in operations(self.coll)],
-                             [None, None, None, b"3", b"3", True, None, False])
+                             [None, None, None, b"3", b"3", 2, None, True, None, False])
             for value in b"", b"\0v":
                 self.coll[b"k"] = kind(value)
                 self.assertEqual(self.coll[b"k"], value)
@@ -78,6 +79,26 @@ class SingleKeys(Case):
     def test_a_dropped_collection(self) -> None:
         self.coll.drop()
         self.all_raise(kiln.NotFoundError, "collection")
+
+    def test_get_many_with_values_that_grow_and_shrink(self) -> None:
+        pairs = {b"%04d" % n: bytes([n % 256]) * (70000 if n // 50 == 2 else n % 3)
+                 for n in range(3000)}
+        self.coll.put_many(pairs)
+        keys = [*pairs, b"absent", b"0101"]
+        self.assertTrue(self.coll.get_many(keys) == list(map(pairs.get, keys)))
+
+    def test_each_get_of_an_index_gives_the_first_record(self) -> None:
+        people = self.txn.container("people", create=True)
+        people.add_many([{"town": "Oslo", "age": 9}, {"town": "Oslo", "age": 7}, {"age": 1}])
+        index = self.txn.define_index("by_town", "people", ["town", "age"])
+        for _ in range(2):  # the first get reads the parts
+            found = [index.get(*values) for values in (["Oslo"], ["Oslo", 9], [None], ["Rome"])]
+            self.assertEqual([record and record.id for record in found], [2, 1, 3, None])
+        self.assertRaises(kiln.InvalidError, index.get, "Oslo", 9, 1)
+        index.drop()
+        self.assertRaises(kiln.NotFoundError, index.get, "Oslo")
+        self.txn.abort()
+        self.assertRaises(kiln.StateError, index.get, "Oslo")
 
     def test_a_scan_sees_changes(self) -> None:
         self.coll.update({b"a": b"", b"c": b"", b"d": b""})
