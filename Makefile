@@ -120,6 +120,8 @@ help:
 	@echo '  bench-rust          the Rust crate, against the same loops in C'
 	@echo '  bench-go            the Go module, against bbolt; BENCH_ARGS=-help'
 	@echo '  bench-shapes        the statements that ORMs write, against sqlite3; BENCH_ARGS=--help'
+	@echo '  bench-calls         keys and records from Python, against py-lmdb and sqlite3; BENCH_ARGS=--help'
+	@echo '  bench-interfaces    bench-calls, bench-python, bench-connect and bench-node'
 	@echo '  bench-connect       a connection for each request from Python, against sqlite3; BENCH_ARGS=--help'
 	@echo '  bench-python        everyday calls from Python, against sqlite3; SQLITE_PREFIX, BENCH_ARGS=--help'
 	@echo '  bench-tpcc          TPC-C from Python with one and four processes, against sqlite3'

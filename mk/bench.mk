@@ -82,7 +82,7 @@ WITH_SQLITE   = $(if $(SQLITE_PREFIX),$(if $(wildcard $(SQLITE_PREFIX)/lib/libsq
                 $(error SQLITE_PREFIX: there is no $(SQLITE_PREFIX)/lib/libsqlite3.so.0)))
 PYBENCH       = KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' $(WITH_SQLITE) $(BENCH_PYTHON) -B
 .PHONY: bench-python bench-connect bench-site bench-tpcc bench-servers bench-python-programs
-.PHONY: bench-shapes
+.PHONY: bench-shapes bench-calls bench-interfaces
 bench-python-programs:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh python3 python3-pandas
@@ -92,6 +92,12 @@ bench-python: bench-python-programs
 	@$(PYBENCH) tests/bench/python/driverbench.py $(BENCH_ARGS)
 bench-shapes: bench-python-programs
 	@$(PYBENCH) tests/bench/python/shapebench.py $(BENCH_ARGS)
+bench-calls: bench-python-programs
+	@sh mk/deps.sh python3-lmdb
+	@$(PYBENCH) tests/bench/python/callbench.py $(BENCH_ARGS)
+# One after the other, so that none disturbs another's measurement.
+bench-interfaces:
+	@for each in calls python connect node; do $(MAKE) --no-print-directory bench-$$each || exit; done
 bench-connect: bench-python-programs
 	@$(PYBENCH) tests/bench/python/connectbench.py $(BENCH_ARGS)
 bench-site: bench-python-programs
@@ -227,7 +233,7 @@ figures-programs:
 	$(if $(call figures_need,peerbench storagebench),$(if $(ROCKSDB_PREFIX),, \
 	    $(error these figures need RocksDB 11.8 or later: set ROCKSDB_PREFIX, see tests/bench/figures/README.md)))
 	@$(MAKE) --no-print-directory deps
-	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas python3-psycopg2 $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
+	@sh mk/deps.sh sqlite3 libsqlite3-dev liblmdb-dev python3-pandas python3-psycopg2 python3-lmdb $(if $(call figures_need,peerbench),$(DEPS_PEERS)) \
 	    $(if $(call figures_need,storagebench),libsqlcipher-dev) $(if $(call figures_need,delay_relay),python3-sqlalchemy)
 	@$(if $(call figures_need,clusterbench_load acrossbench_postgres delay_relay),sh tests/bench/cluster/clusterbench_peers.sh)
 	@$(MAKE) --no-print-directory $(PAR) $(filter-out peerbench,$(FIGURES_TARGETS))

@@ -216,6 +216,11 @@ SECTIONS = {
             "the worst shape": line(r"\d+ shapes: .* worst #", "{:inverse}"),
             "UPDATE by key": line("update-key # # #", "{2:inverse}"),
             "UPDATE of all rows": line("bulk-update # # #", "{2:inverse}")}}, rounds=3),
+    "features": Section(
+        ["tests/bench/python/shapebench.py", "--set", "fresh"],
+        {"a hundred untuned statements, by CPU time|lead over `sqlite3`": {
+            "the median statement": line(r"\d+ shapes: median #", "{:inverse}"),
+            "the worst statement": line(r"\d+ shapes: .* worst #", "{:inverse}")}}, rounds=3),
     "queries": Section(
         [BENCH + "usable/usable_sql"],
         {"a million records|SQLite, statements/s|lead of SQL on kiln|lead of `kiln_query`": {
@@ -281,6 +286,14 @@ SECTIONS = {
                                 ("select-idle", "SELECT, with an idle process"),
                                 ("insert-idle", "INSERT, with an idle process"),
                                 ("select-held", "SELECT, with an idle connection"))}}, rounds=3),
+    "python-calls": Section(
+        ["tests/bench/python/callbench.py"],
+        {"keys against py-lmdb, and records against JSON in `sqlite3`, by CPU time|lead": {
+            "the median call": line(r"\d+ calls: median #", "{:inverse}"),
+            "the worst call": line(r"\d+ calls: .* worst #", "{:inverse}"),
+            **{title: line(f"{name} # # #", "{2:inverse}") for name, title in (
+                ("key-small-get", "get of a key"), ("key-small-get_alone", "a transaction for one get"),
+                ("record-small-add", "add of a record"), ("record-small-scan", "scan of records"))}}}),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
         {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead|in the worst round": {
