@@ -56,10 +56,10 @@ function plain(reply, int) {
 
 const nothing = () => undefined;
 const orUndefined = (read) => (reply, int) => reply === null ? undefined : read(reply, int);
-const contents = new WeakMap(); // Batch -> {words, readers, writes, onlyLooksUp}
+let contentOf; // of a Batch; undefined for any other value
 
 function append(batch, reader, ...words) {
-    const content = contents.get(batch), looksUp = LOOKUPS.includes(words[0]);
+    const content = contentOf(batch), looksUp = LOOKUPS.includes(words[0]);
     content.words.push(...words.map(word));
     content.readers.push(reader);
     content.writes ||= !looksUp && !READS.test(words[0]);
@@ -68,11 +68,13 @@ function append(batch, reader, ...words) {
 }
 
 class Batch {
-    constructor() {
-        contents.set(this, {words: [], readers: [], writes: false, onlyLooksUp: true});
+    #content = {words: [], readers: [], writes: false, onlyLooksUp: true};
+
+    static {
+        contentOf = (batch) => #content in Object(batch) ? batch.#content : undefined;
     }
 
-    get length() { return contents.get(this).readers.length; }
+    get length() { return this.#content.readers.length; }
     operation(name, ...words) { return append(this, plain, name, ...words); }
     add(container, record) { return append(this, exact, 'ADD', container, toJson(record)); }
     put(container, id, record) { return append(this, Boolean, 'PUT', container, id, toJson(record)); }
@@ -119,9 +121,9 @@ class Batch {
 
 // A copy, because the program may change the batch while its call waits for a thread.
 function snapshot(batch) {
-    if (!contents.has(batch))
+    if (contentOf(batch) === undefined)
         throw new TypeError('expected a Batch');
-    const {words, readers, writes, onlyLooksUp} = contents.get(batch);
+    const {words, readers, writes, onlyLooksUp} = contentOf(batch);
     return {words: [...words], readers: [...readers], writes, onlyLooksUp};
 }
 
