@@ -7,8 +7,9 @@ enum { STACK_ITEMS = 64 };
 /* Where the next item of a group goes. */
 struct member {
     PyObject *group;
-    PyObject *key;   /* from a mark, or NULL */
-    PyObject *lists; /* a list of the open lists, or NULL */
+    PyObject *key;    /* from a mark, or NULL */
+    PyObject *lists;  /* a list of the open lists, or NULL */
+    kiln_field field; /* of the last item */
 };
 
 struct decoder {
@@ -136,6 +137,10 @@ item_take(struct decoder *decoder, const kiln_item *item, const kiln_item *next)
     assert(item->depth < decoder->member_count);
     if (is_mark(item, KILN_MARK_LITERAL))
         return true;
+    /* An edit may have inserted other members between the elements of an array. */
+    if (item->field != member->field || is_mark(item, KILN_MARK_KEY))
+        reference_set(&member->lists, NULL);
+    member->field = item->field;
     if (is_mark(item, KILN_MARK_CLOSE))
         return open_count(member) == 0 || PySequence_DelItem(member->lists, -1) == 0;
     if (is_mark(item, KILN_MARK_KEY)) {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Operations on a single key, which the accelerator runs."""
 import contextlib
+import ctypes
 import gc
 import importlib.util
 import operator
@@ -18,7 +19,7 @@ from typing import Any
 from unittest import mock
 
 import kiln
-from kiln import _accelerate
+from kiln import _accelerate, _library, _native
 from support import Case
 
 
@@ -99,6 +100,17 @@ class SingleKeys(Case):
         self.assertRaises(kiln.NotFoundError, index.get, "Oslo")
         self.txn.abort()
         self.assertRaises(kiln.StateError, index.get, "Oslo")
+
+    def test_a_member_that_another_language_has_inserted_into_an_array(self) -> None:
+        things = self.txn.container("things", create=True)
+        number, kept = things.add({"a": [1, None, 2]}), list[object]()
+        edit = things._edit(_native.KILN_EDIT_INSERT, [("a", 1)], 0, kept)
+        items = things._dictionary.flatten({"b": 3})
+        assert edit is not None
+        edit.items, edit.item_count = items.address(), len(items)
+        _library.check(_library.lib.kiln_record_patch(things._txn, things._number, number,
+                                                      ctypes.byref(edit), 1, None))
+        self.assertEqual(things[number], {"a": [1, None, 2], "b": 3})
 
     def test_a_scan_sees_changes(self) -> None:
         self.coll.update({b"a": b"", b"c": b"", b"d": b""})
