@@ -55,7 +55,7 @@ KILN_API size_t kiln_buffer_limit(size_t wanted);
 
 /*
  * A number that identifies the dictionary that the transaction sees.  Within one process, equal
- * stamps of one database mean equal dictionaries, also across rollbacks and aborts.  Equal
+ * stamps mean equal dictionaries, also across databases, rollbacks and aborts.  Equal
  * dictionaries may have different stamps.
  */
 KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
