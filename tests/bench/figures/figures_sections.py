@@ -217,7 +217,7 @@ SECTIONS = {
             "UPDATE by key": line("update-key # # #", "{2:inverse}"),
             "UPDATE of all rows": line("bulk-update # # #", "{2:inverse}")}}, rounds=3),
     "features": Section(
-        ["tests/bench/python/shapebench.py", "--set", "fresh"],
+        ["tests/bench/python/shapebench.py --set fresh"],
         {"a hundred untuned statements, by CPU time|lead over `sqlite3`": {
             "the median statement": line(r"\d+ shapes: median #", "{:inverse}"),
             "the worst statement": line(r"\d+ shapes: .* worst #", "{:inverse}")}}, rounds=3),

@@ -196,7 +196,8 @@ def foreign_key_check(trial: Trial, after_change: bool = False) -> Steps:
     """Django runs the check after each migration, which has changed the schema."""
     db = schema(trial)
     with db:
-        db.execute("INSERT INTO t1 VALUES (2, 'orphan', 7)")
+        db.execute("PRAGMA foreign_keys = OFF")  # SQLite's default
+    db.execute("INSERT INTO t1 VALUES (2, 'orphan', 7)")
     yield
     for number in range(trial.count):
         if after_change:
