@@ -122,7 +122,7 @@ typedef struct kiln_stat {
     /* Older checkpoints whose pages are kept for secondaries and backups, as the last checkpoint
      * found them, and the transaction of the oldest (0: none). */
     uint64_t checkpoints_held, checkpoint_held_txn_id;
-    /* With KILN_SECONDARY, 1: at the open nobody was writing and the database had been closed
+    /* With KILN_SECONDARY, 1: at the open nobody had written since the database was closed
      * cleanly, so the checkpoint had every commit.  0 once a later one is read. */
     uint64_t checkpoint_has_all;
     uint64_t commits_full; /* those of `commits` that had KILN_FULL */

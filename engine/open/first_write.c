@@ -55,8 +55,8 @@ prepare_once(kiln_db *db)
     rc = first_write_prepare(db);
     if (rc == FTK_OK)
         atomic_store(&db->first_write, NULL);
-    else if (rc != FTK_NOSPACE) /* a file system that copies on write may need a block */
-        rc = db_fail_if_final(db, rc);
+    else if (rc != FTK_NOSPACE && rc != FTK_NOMEM) /* they need a descriptor, and perhaps a block */
+        rc = db_fail(db, rc);
 out:
     ftk_mutex_unlock(&db->first_write_mutex);
     return rc;

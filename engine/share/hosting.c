@@ -131,8 +131,11 @@ host_invite(kiln_db *db)
     if (!db->may_share)
         return FTK_FAIL(FTK_INUSE, "%s has no log of its own, so processes cannot share it",
                         db->path);
-    if (db_writer_lock(db, INVITE_WAIT_MS) != FTK_OK)
+    rc = db_writer_lock(db, INVITE_WAIT_MS);
+    if (rc == FTK_TIMEOUT || rc == FTK_CANCELED)
         return FTK_ANSWER(FTK_WOULDBLOCK, "the owner has a write transaction open");
+    if (rc != FTK_OK)
+        return rc;
     rc = db_has_host(db) ? FTK_OK : host_create(db);
     db_writer_unlock(db);
     return rc;

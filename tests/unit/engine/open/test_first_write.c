@@ -145,6 +145,8 @@ a_failed_sync_is_final_and_a_shortage_is_not(void)
     db = engine_open(disk, 0);
     simdisk_fail(disk, SIMDISK_WRITE, 1, 1, ENOSPC);
     STATUS(commit_try(db, "b"), KILN_NOSPACE);
+    simdisk_fail(disk, SIMDISK_OPEN, 1, 1, EMFILE);
+    STATUS(commit_try(db, "b"), KILN_NOMEM);
     simdisk_fail_clear(disk);
     OK(commit_try(db, "b"));
     db = engine_reopen(disk, db);
