@@ -122,6 +122,14 @@ test('a field widens or becomes local in the middle of a record or a patch', scr
     assert.deepEqual(list.get(1), {a: null, g: {a: 1, b: 2, c: 3n}, b: true, c: 'text'});
 }));
 
+test('a value replaces an empty array whose field it hides', scratch((txn) => {
+    txn.container('others', {create: true}).add({c: 'text'});
+    const list = created(txn), ids = [[], [null], [[]]].map((c) => list.add({c, z: 0}));
+    for (const id of ids)
+        list.patch(id, [{set: 'c', value: id === 2 ? [5, 6] : 5}]);
+    assert.deepEqual(ids.map((id) => list.get(id).c), [5, [5, 6], 5]);
+}));
+
 test('names belong to their database and to their version of it', () => {
     const names = ['one', 'two', 'three'], dbs = names.map(() => kiln.openMemory());
     for (let round = 0; round < 3; round++) {

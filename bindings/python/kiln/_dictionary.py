@@ -132,6 +132,7 @@ class Dictionary:
 
     All methods run inside of a call of the transaction.
     """
+    defined = 0  # grows with each field that it defines or widens
 
     def __init__(self, handle: TxnHandle, container: int = 0,
                  shared: "Dictionary | None" = None) -> None:
@@ -169,6 +170,7 @@ class Dictionary:
     def define(self, name: str, kind: Type, flags: int = 0) -> Field:
         field = number(lib.kiln_container_field_define, self._txn, self.container, as_name(name),
                        kind, flags, kind=ct.c_uint32)
+        self.defined += 1
         if flags & c.KILN_FIELD_WIDEN:
             kind = Type(self.describe(field).type)
         self.known[name] = field, kind

@@ -273,12 +273,18 @@ class Container(MutableMapping[int, Record], ContainerExports):
             for name, value in values.items():
                 patch.set(name, value)
         kept: list[object] = []
-        edits = [edit for step in patch._edits if (edit := self._edit(*step, kept)) is not None]
+        defined = self._dictionary.defined
+        edits = self._edits(patch, kept)
+        if self._dictionary.defined != defined:  # a later edit may hide an earlier one's field
+            edits = self._edits(patch, kept)
         inout = ct.c_uint64(unsigned(version))
         check(lib.kiln_record_patch(self._txn, self._number, unsigned(record_id),
                                     (c.kiln_edit * len(edits))(*edits), len(edits),
                                     ct.byref(inout)))
         return inout.value
+
+    def _edits(self, patch: Patch, kept: list[object]) -> list[c.kiln_edit]:
+        return [edit for step in patch._edits if (edit := self._edit(*step, kept)) is not None]
 
     def _edit(self, kind: int, steps: Steps, value: Any, kept: list[object]) -> c.kiln_edit | None:
         dictionary, (name, nth), makes = self._dictionary, steps[-1], kind != c.KILN_EDIT_REMOVE

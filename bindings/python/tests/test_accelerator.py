@@ -112,6 +112,16 @@ class SingleKeys(Case):
                                                       ctypes.byref(edit), 1, None))
         self.assertEqual(things[number], {"a": [1, None, 2], "b": 3})
 
+    def test_a_patch_that_gives_its_container_a_field_of_its_own(self) -> None:
+        self.txn.container("other", create=True).add({"a": 1, "c": "text"})
+        things = self.txn.container("things", create=True)
+        olds: list[Any] = [[], [None], [[]]]
+        for number in [things.add({"c": old, "z": 0}) for old in olds]:
+            things.patch(number, {"c": [5, 6] if number == 2 else 5})
+        self.assertEqual([record["c"] for record in things.scan()], [5, [5, 6], 5])
+        things.patch(1, {"a": 1, "g": {"a": "x"}})
+        self.assertEqual(things[1], {"c": 5, "z": 0, "a": 1, "g": {"a": "x"}})
+
     def test_a_scan_sees_changes(self) -> None:
         self.coll.update({b"a": b"", b"c": b"", b"d": b""})
         keys = iter(self.coll)
