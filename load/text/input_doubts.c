@@ -122,25 +122,26 @@ has_second_header(const struct load_input *input)
     return is_suspect;
 }
 
-/* The first row of names below numbers, dates or booleans, or 0 if there is none. */
-static uint64_t
+/* The column of numbers, dates or booleans with the first row of names, or NULL. */
+static const struct input_field *
 other_header_find(const struct load_input *input)
 {
-    uint64_t line = 0;
+    const struct input_field *found = NULL;
 
     for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
-        const struct input_evidence *evidence = &input__field(&input->fields, i)->evidence;
+        const struct input_field *field = input__field(&input->fields, i);
+        const uint64_t line = field->evidence.names_line;
 
-        if (evidence->names_line != 0 && (line == 0 || evidence->names_line < line))
-            line = evidence->names_line;
+        if (line != 0 && (found == NULL || line < found->evidence.names_line))
+            found = field;
     }
-    return line;
+    return found;
 }
 
 static ftk_status
 later_headers_check(const struct load_input *input)
 {
-    uint64_t line = input->body_place.line;
+    const uint64_t line = input->body_place.line;
 
     if (input->header_line == 0 || input->options.skip_given || input->dumped)
         return FTK_OK;
@@ -150,14 +151,16 @@ later_headers_check(const struct load_input *input)
                         " loads it as data, --skip %" PRIu64
                         " makes it the header, and --skip %" PRIu64 " with --fields omits both",
                         line, input->header_line - 1, line - 1, line);
-    if ((line = other_header_find(input)) == 0)
+    const struct input_field *field = other_header_find(input);
+
+    if (field == NULL)
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
-                    "line %" PRIu64
-                    " may be the header of another table, because it has only words "
-                    "below numbers or dates; split or correct the file, or load the line as data "
-                    "with --skip %" PRIu64,
-                    line, input->header_line - 1);
+                    "line %" PRIu64 " may be the header of another table, because it has only "
+                    "words below the values of '%.40s'; split or correct the file, or load the "
+                    "line as data with --skip %" PRIu64,
+                    field->evidence.names_line, input__field_key(&input->fields, field).bytes,
+                    input->header_line - 1);
 }
 
 /* The line that may be a comment: a header such as "# made in May, by Ann", or a row that makes a
