@@ -168,6 +168,7 @@ struct addon {
     struct addon_names names;
     struct addon_buffer items, nodes, scratch, json; /* of the current call */
     kiln_record *record;                             /* of the current call, or NULL */
+    bool has_met_mark;                         /* decoding sets it for any mark except a null */
     size_t record_bytes;                       /* roughly what the current call has put in it */
     struct addon_link sessions, handles, jobs; /* the newest first */
     napi_threadsafe_function finished;         /* delivers the result of a job */

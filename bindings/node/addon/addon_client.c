@@ -639,8 +639,11 @@ js_client_get(napi_env env, napi_callback_info info)
         status = db != NULL ? lib->kiln_txn_begin(db, KILN_READ, &txn) : KILN_UNSUPPORTED;
     if (status == KILN_OK)
         status = lib->kiln_container_find(txn, addon->arguments.datums[0].data, &container);
+    addon->has_met_mark = false;
     if (status == KILN_OK)
         result = addon_record_result(addon, txn, container, addon_uint64(env, argv[2]));
+    if (addon->has_met_mark) /* only the JSON of a record shows marks as a node does */
+        result = NULL;
     if (txn != NULL)
         lib->kiln_txn_abort(txn);
     lib->kiln_client_db_release(use);

@@ -133,6 +133,7 @@ item_take(struct decoder *decoder, struct place *place, uint32_t index)
         place->list = place->group;
     place->field = item->field;
     if (item->type == KILN_MARK) {
+        decoder->addon->has_met_mark |= item->integer != KILN_MARK_NULL;
         switch (item->integer) {
         case KILN_MARK_OPEN: value.kind = NODE_LIST; break;
         case KILN_MARK_NULL: value.kind = NODE_NULL; break;
