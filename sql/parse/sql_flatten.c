@@ -101,7 +101,9 @@ wrapped_find(const struct sql_tree *tree)
     const struct sql_node *select = query->kind == TREE_QUERY ? sql_query_select(query) : NULL;
     const struct sql_node *from = sql_node_child(select, TREE_FROM);
 
-    if (from == NULL || query->count != 1 || select->count != 2 || select->is_distinct)
+    if (select == NULL || from == NULL)
+        return NULL;
+    if (query->count != 1 || select->count != 2 || select->is_distinct)
         return NULL;
     if (from->count != 1 || select->first->count != 1)
         return NULL;
