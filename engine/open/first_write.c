@@ -52,11 +52,8 @@ prepare_once(kiln_db *db)
         goto out;
     FTK_ASSERT(db->newest.id == db->durable_id && rfl_is_empty(db->log));
     FTK_TRY(db_check_failed(db));
-    rc = first_write_prepare(db);
-    if (rc == FTK_OK)
-        atomic_store(&db->first_write, NULL);
-    else if (rc != FTK_NOSPACE && rc != FTK_NOMEM) /* they need a descriptor, and perhaps a block */
-        rc = db_fail(db, rc);
+    FTK_TRY(first_write_prepare(db));
+    atomic_store(&db->first_write, NULL);
 out:
     ftk_mutex_unlock(&db->first_write_mutex);
     return rc;

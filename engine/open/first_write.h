@@ -10,8 +10,8 @@
  * 2. The log grows only under the writer lock, and only a checkpoint writes a header.  So the steps
  *    precede the first holder of that lock, and the first forced checkpoint.  No other checkpoint
  *    is due before them.
- * 3. If a step fails, so does the call that needed it.  That is final, except after a shortage: the
- *    next call then repeats all steps, as the next open would after a failed one.
+ * 3. If a step fails, so does the call that needed it.  No commit depends on the steps yet, so that
+ *    is not final.  The next call repeats them all, as the next open would after a failed one.
  */
 #ifndef ENGINE_FIRST_WRITE_H
 #define ENGINE_FIRST_WRITE_H

@@ -136,6 +136,7 @@ refuse(const struct world *closed, unsigned ops, uint64_t nth, bool by_close)
 
     world_copy(&world, closed, simdisk_clone(closed->disk, nth), nth);
     world_open(&world, 0);
+    OK(db_write_prepare(world.db)); /* its failures are not final: test_first_write.c */
     ftk_fault_arm(FTK_FAULT_ALLOC, ops == 0 ? nth : UINT32_MAX, 1);
     if (ops != 0)
         simdisk_fail(world.disk, ops, nth, 1, EIO);

@@ -292,8 +292,10 @@ SECTIONS = {
             "the median call": line(r"\d+ calls: median #", "{:inverse}"),
             "the worst call": line(r"\d+ calls: .* worst #", "{:inverse}"),
             **{title: line(f"{name} # # #", "{2:inverse}") for name, title in (
-                ("key-small-get", "get of a key"), ("key-small-get_alone", "a transaction for one get"),
-                ("record-small-add", "add of a record"), ("record-small-scan", "scan of records"))}}}),
+                ("key-small-get", "get of a key"),
+                ("key-small-get_alone", "a transaction for one get"),
+                ("record-small-add", "add of a record"),
+                ("record-small-scan", "scan of records"))}}}),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
         {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead|in the worst round": {

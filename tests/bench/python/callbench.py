@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""CPU time of each call on keys and records, against py-lmdb and JSON in sqlite3.  See README.md."""
+"""CPU time of calls on keys and records, against py-lmdb and JSON in sqlite3.  See README.md."""
 import argparse
 import contextlib
 import fnmatch

@@ -128,7 +128,8 @@ class SqliteRecords(Records):
 
     def add(self):
         with self.db:
-            return sum(self.db.execute(self.INSERT, self.row(each)).lastrowid for each in self.fresh)
+            return sum(self.db.execute(self.INSERT, self.row(each)).lastrowid
+                       for each in self.fresh)
 
     def add_many(self):
         with self.db:

@@ -128,30 +128,32 @@ power_fails_at_every_step(void)
     }
 }
 
+/* The commit survives a power cut, although the first attempt's sync has lost its write. */
 static void
-a_failed_sync_is_final_and_a_shortage_is_not(void)
+a_step_that_fails_is_repeated(void)
 {
-    struct simdisk *disk = closed_disk();
-    kiln_db *db = engine_open(disk, 0);
+    static const struct {
+        unsigned op, count;
+        int error;
+    } faults[] = {{SIMDISK_SYNC, 2, EIO},     {SIMDISK_SYNC_DIR, 4, EIO}, {SIMDISK_WRITE, 2, EIO},
+                  {SIMDISK_WRITE, 2, ENOSPC}, {SIMDISK_OPEN, 1, EMFILE},  {SIMDISK_OPEN, 1, EIO}};
 
-    simdisk_fail(disk, SIMDISK_SYNC, 1, 1, EIO);
-    STATUS(commit_try(db, "b"), KILN_IO);
-    simdisk_fail_clear(disk);
-    STATUS(commit_try(db, "b"), KILN_FAILED);
-    CHECK(has(db, "a"));
-    STATUS(kiln_close(db), KILN_FAILED);
-    OK(kiln_close(engine_open(disk, 0)));
+    for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
+        for (unsigned nth = 1; nth <= faults[i].count; nth++) {
+            struct simdisk *disk = closed_disk();
+            kiln_db *db = engine_open(disk, 0);
 
-    db = engine_open(disk, 0);
-    simdisk_fail(disk, SIMDISK_WRITE, 1, 1, ENOSPC);
-    STATUS(commit_try(db, "b"), KILN_NOSPACE);
-    simdisk_fail(disk, SIMDISK_OPEN, 1, 1, EMFILE);
-    STATUS(commit_try(db, "b"), KILN_NOMEM);
-    simdisk_fail_clear(disk);
-    OK(commit_try(db, "b"));
-    db = engine_reopen(disk, db);
-    CHECK(has(db, "b"));
-    engine_end(disk, db);
+            simdisk_fail(disk, faults[i].op, nth, 1, faults[i].error);
+            CHECK(commit_try(db, "b") != KILN_OK && has(db, "a"));
+            simdisk_fail_clear(disk);
+            OK(commit_try(db, "c"));
+            simdisk_crash_as(disk, SIMDISK_NONE, test_seed());
+            db_abandon(db);
+            db = engine_open(disk, 0);
+            CHECK(has(db, "c") && !has(db, "b") && !has_close_note(db));
+            engine_end(disk, db);
+        }
+    }
 }
 
 /* As after a copy of the files at two instants. */
@@ -173,5 +175,4 @@ commits_are_replayed_despite_a_close_note(void)
 
 TEST_MAIN("first_write", TEST(a_visit_that_reads_changes_nothing),
           TEST(each_kind_of_first_write_strikes_out_the_note), TEST(power_fails_at_every_step),
-          TEST(a_failed_sync_is_final_and_a_shortage_is_not),
-          TEST(commits_are_replayed_despite_a_close_note))
+          TEST(a_step_that_fails_is_repeated), TEST(commits_are_replayed_despite_a_close_note))

@@ -148,7 +148,6 @@ a_shortage_at_any_moment_changes_no_content(void)
         for (uint64_t nth = 1, hits = 1; hits > 0; nth += test_step(&random, 2)) {
             struct simdisk *clone = simdisk_clone(disk, nth);
             kiln_db *db = engine_open(clone, KILN_NO_WARM);
-            OK(db_write_prepare(db)); /* an I/O error there is final */
             ftk_fault_arm(kind, nth, 1);
             (void)kiln_compact(db, NULL, NULL);
             hits = ftk_fault_hits(kind);
