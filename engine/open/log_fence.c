@@ -4,7 +4,7 @@
  *
  * A copy of the database's directory may name the same log, with the same identity: one that lies
  * elsewhere, or is linked or mounted there.  Whichever writes first may have it; the other one
- * would find commits in it that are not his, or miss some of his own.  So each open that writes
+ * would find foreign commits in it, or miss some of its own.  So each open that writes
  * gives the log a new fencing token (a random number), and remembers it in the file "lock":
  *
  *   1. the log's token is on its device;
