@@ -295,8 +295,8 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  * A database of data format 1 is converted: permanently by an open for writing, which needs space
  * for a second copy, and in memory by KILN_OPEN_READONLY.  KILN_SECONDARY returns KILN_VERSION.
  *
- * After a clean close, the open syncs nothing, and neither does a close without a write.  The first
- * write does those syncs, and has their errors.
+ * After a clean close, the open usually leaves its syncs to the first write, which then has their
+ * errors.  It does them itself if the database has an archive or guests, or its header must change.
  *
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,
