@@ -202,7 +202,8 @@ value_add(struct encoder *encoder, PyObject *name, PyObject *value, struct level
     const kiln_type type = plain_type(encoder->state, value);
     kiln_item item = {.depth = level.depth};
     bool ok = field_find(encoder, name, &item);
-    const bool fits = item.field != 0 && type != 0 && (item.type == type || item.type == KILN_ANY);
+    const bool takes_type = item.type == type || item.type == KILN_ANY;
+    const bool fits = item.field != 0 && type != 0 && takes_type;
 
     item.type = type;
     if (ok)

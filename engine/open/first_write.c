@@ -20,7 +20,9 @@ first_write_may_wait(kiln_db *db, const struct header *header, bool whole)
 {
     bool is_settled = false;
 
-    if (db->read_only || db->made || !db_has_log(db) || db->archiving)
+    if (db->read_only || !db_has_log(db)) /* there are no steps to defer */
+        return false;
+    if (db->made || db->archiving) /* the open itself changes the log's files */
         return false;
     if ((db->options.flags & WRITING_FLAGS) != 0 || db_has_host(db))
         return false;

@@ -895,11 +895,13 @@ db_close(kiln_db *db)
         db_host.admit(db); /* a reader that arrives does not wait for the checkpoint */
         rc = compact_at_close(db);
         has_guests = db_host.leave(db);
-        if (rc == FTK_OK && !has_guests && !db_is_unwritten(db) && !compact_close_is_awaited(db))
+        const bool has_written = !db_is_unwritten(db), may_shrink = has_written && !has_guests;
+
+        if (rc == FTK_OK && may_shrink && !compact_close_is_awaited(db))
             rc = log_shrink(db);
         if (rc == FTK_OK)
             warm_file_write(db);
-        if (rc == FTK_OK && db->log != NULL && !db_is_unwritten(db)) {
+        if (rc == FTK_OK && db->log != NULL && has_written) {
             rc = rfl_close(db->log);
             db->log = NULL;
             if (rc == FTK_OK)

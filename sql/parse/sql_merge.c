@@ -76,7 +76,9 @@ is_simple(const struct merge *merge)
     const struct sql_node *inner = merge->inner, *query = merge->source->query;
     const struct sql_source *found;
 
-    if (inner == NULL || inner->is_distinct || query->last != inner || is_computed_once(merge))
+    if (inner == NULL || query->last != inner)
+        return false;
+    if (inner->is_distinct || is_computed_once(merge))
         return false;
     if (inner->last->kind > TREE_WHERE || sql_node_has(inner, TREE_QUERY))
         return false;

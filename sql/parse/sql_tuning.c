@@ -162,10 +162,12 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
     const struct sql_node *results = select->first, *from = results->next, *query = select->parent;
     const struct sql_source *source;
 
-    if (from == NULL || from->kind != TREE_FROM || from->count != 1 || query->last != select ||
-        sql_query_select(query) != select ||
-        (from->next != NULL && (from->next->kind != TREE_WHERE || from->next->next != NULL)))
+    if (from == NULL || from->kind != TREE_FROM || from->count != 1)
         return;
+    if (query->last != select || sql_query_select(query) != select)
+        return;
+    if (from->next != NULL && (from->next->kind != TREE_WHERE || from->next->next != NULL))
+        return; /* it has a clause other than WHERE */
     const struct sql_node *value = minimum_find(sources->sql, results), *where = from->next;
     const struct sql_column *column =
         value != NULL ? sql_sources_resolve(sources, value, &source) : NULL;
