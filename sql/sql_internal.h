@@ -861,10 +861,13 @@ struct sql_id_slice {
     bool is_last; /* the call has reached the end of the table */
 };
 
-/* Computes the fields of all records again.  `added` gets its default; -1: no column does.
- * With `checks`, each must satisfy NOT NULL and CHECK.  Without, an added column's are checked as
- * far as they can differ between rows. */
-kiln_status sql_records_rewrite(struct sql_table *table, int added, bool checks);
+enum sql_rewrite {
+    SQL_REWRITE_KEYS,     /* only the computed fields change */
+    SQL_REWRITE_CHECKED,  /* each row must also satisfy NOT NULL and CHECK */
+    SQL_REWRITE_NEW_FIELD /* likewise, but no row has the added field, and no CHECK is new */
+};
+/* Computes the fields of all records again.  `added` gets its default; -1: no column does. */
+kiln_status sql_records_rewrite(struct sql_table *table, int added, enum sql_rewrite kind);
 /* Computes the keys of the table's indexes again.  The change feed shows no update for that, unless
  * `columns_may_change`: a function of a generated column may have been replaced.  A NULL slice
  * stands for all records. */

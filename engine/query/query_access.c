@@ -8,6 +8,7 @@
 #include "engine/db/extension_run.h"
 #include "engine/query/query_large.h"
 #include "engine/query/query_record.h"
+#include "engine/records/codec/record_fills.h"
 
 enum {
     SIEVE_PAUSE = 15,          /* steps of a scan */
@@ -71,7 +72,11 @@ marked_visit(struct kiln_query *query, kiln_slice value)
 
     if (!record_marks_get(&value, &stored))
         return malformed_fail(query);
-    return stored.in_parts ? large_visit(query, head) : body_visit(query, value.data, value.size);
+    if (stored.in_parts)
+        return large_visit(query, head);
+    const ftk_status rc = query_body_fill(query, &stored, &value);
+
+    return rc == FTK_OK ? body_visit(query, value.data, value.size) : rc;
 }
 
 /* A value of the container (records_format.h, 3). */
@@ -79,7 +84,7 @@ FTK_INLINE ftk_status
 value_visit(struct kiln_query *query, uint64_t id, const uint8_t *value, size_t size)
 {
     ftk_put_le64(query->id, id);
-    if (FTK_UNLIKELY(size > 0 && *value <= RECORD_MARK_PARTS))
+    if (FTK_UNLIKELY(id <= query->filled_id || (size > 0 && *value <= RECORD_MARK_LAST)))
         return marked_visit(query, (kiln_slice){value, size});
     return body_visit(query, value, size);
 }
@@ -199,6 +204,19 @@ text_bound(const struct kiln_query *query, const struct query_cond *cond)
     return cond->test == TEST_TEXT ? cond->texts[0] : (struct ftk_span){0};
 }
 
+/* Can the stored bytes of a top-level field decide it? */
+static bool
+is_sievable(const struct kiln_query *query, const struct query_cond *cond)
+{
+    const struct query_slot *slot = &query->slots[cond->slot];
+
+    if (cond->test != TEST_INSIDE && text_bound(query, cond).bytes == NULL)
+        return false;
+    if (cond->transform != NULL || slot->depth != 1)
+        return false;
+    return query->filled_id == 0 || !record_fills_have_field(query->container->fills, slot->field);
+}
+
 /* The comparison of a top-level field that is likely to reject the most records; NULL if none. */
 static const struct query_cond *
 sieve_choose(const struct kiln_query *query)
@@ -206,8 +224,7 @@ sieve_choose(const struct kiln_query *query)
     const struct query_cond *best = NULL;
 
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
-        if ((cond->test == TEST_INSIDE || text_bound(query, cond).bytes != NULL) &&
-            cond->transform == NULL && query->slots[cond->slot].depth == 1 &&
+        if (is_sievable(query, cond) &&
             (best == NULL || query_cond_selectivity(cond) < query_cond_selectivity(best)))
             best = cond;
     return best;
@@ -236,10 +253,12 @@ sieve_passes(const struct sieve *sieve, uint32_t type, struct ftk_span value)
 
     if (FTK_UNLIKELY(at == NULL))
         return true;
-    if (FTK_UNLIKELY(at < end && *at <= RECORD_MARK_PARTS)) {
-        uint64_t version;
-        if (*at != RECORD_MARK_VERSION || (at = ftk_varint_get(at + 1, end, &version)) == NULL ||
-            (at < end && *at <= RECORD_MARK_PARTS))
+    if (FTK_UNLIKELY(at < end && *at <= RECORD_MARK_LAST)) {
+        const bool has_number = *at == RECORD_MARK_VERSION || *at == RECORD_MARK_FILLS;
+        uint64_t number;
+
+        if (!has_number || (at = ftk_varint_get(at + 1, end, &number)) == NULL ||
+            (at < end && *at <= RECORD_MARK_LAST))
             return true;
     }
     while (at < end) {

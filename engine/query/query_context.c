@@ -8,6 +8,7 @@
 #include "engine/query/query_foreign.h"
 #include "engine/query/query_mirror.h"
 #include "engine/query/query_nan.h"
+#include "engine/records/codec/record_fills.h"
 #include "ftk/mem.h"
 
 /* ---- cursors --------------------------------------------------------------------------------- */
@@ -146,6 +147,16 @@ dictionary_check(const struct kiln_query *query, bool starts)
     return FTK_OK;
 }
 
+static bool
+names_filled_field(const struct kiln_query *query)
+{
+    for (uint32_t slot = query->slots[QUERY_SLOT_ID].child; slot != 0;
+         slot = query->slots[slot].sibling)
+        if (record_fills_have_field(query->container->fills, query->slots[slot].field))
+            return true;
+    return false;
+}
+
 /* ---- the transaction ------------------------------------------------------------------------- */
 
 /* No transformed part gives its value back.  Words and trigrams always repeat, so for their part
@@ -253,6 +264,9 @@ query_enter(struct kiln_query *query, kiln_txn *txn, bool starts)
         FTK_TRY(dictionary_check(query, starts));
     if (FTK_UNLIKELY(starts && (state->dict != query->dict || query->indexes == NULL)))
         FTK_TRY(dictionary_adopt(query));
+    query->filled_id = query->container->filled_id;
+    if (FTK_UNLIKELY(query->filled_id != 0) && !names_filled_field(query))
+        query->filled_id = 0;
     if (state->write)
         FTK_TRY(records_flush_container(state, query->container));
     FTK_ASSERT(!starts || query->dict == state->dict);

@@ -235,6 +235,7 @@ struct kiln_query {
     uint8_t mirrored[8]; /* the payload of the mirror, if the record is not read */
     struct ftk_span body;
     struct kiln_record large; /* holds one that does not lie in a leaf */
+    uint64_t filled_id;       /* that of the container, if the query names a filled field; else 0 */
     bool names_large;         /* the query needed much of the last such record */
     struct query_arena twins; /* the texts that stand for its foreign values */
     ftk_status twin_status;   /* a failure to make one is reported after each step */

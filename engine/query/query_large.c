@@ -9,6 +9,7 @@
 #include "engine/query/query_large.h"
 
 #include "engine/query/query_record.h"
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/store/records_select.h"
 
 static uint32_t
@@ -158,6 +159,19 @@ query_large_read(struct kiln_query *query, kiln_slice head)
     query->names_large = query->large.body_bytes > RECORDS_SELECT_BYTES;
 out:
     return rc;
+}
+
+ftk_status
+query_body_fill(struct kiln_query *query, const struct record_stored *marks, kiln_slice *body_inout)
+{
+    const uint64_t id = ftk_get_le64(query->id);
+
+    if (id > query->filled_id)
+        return FTK_OK;
+    const kiln_slice lacked = records_lacked(query->container, id, marks);
+
+    return lacked.size > 0 ? record_fills_append(&query->large, *body_inout, lacked, body_inout)
+                           : FTK_OK;
 }
 
 /* Whole values of a moderate size are read in batches, which is faster if they are needed. */

@@ -9,6 +9,10 @@
  * does not name.  `head` is the stored value of a split record, or empty.
  * errors: FTK_NOTFOUND, also for a record that fails the filter. */
 ftk_status query_large_read(struct kiln_query *query, kiln_slice head);
+/* Give the body of the record with the current id the fills that it lacks, if the query names one.
+ * The result then lies in query->large.  errors: FTK_NOMEM, FTK_TOOBIG. */
+ftk_status query_body_fill(struct kiln_query *query, const struct record_stored *marks,
+                           kiln_slice *body_inout);
 /* A stored value of more bytes is to be read by query_large_read, and not as a whole. */
 uint64_t query_large_bytes(const struct kiln_query *query);
 

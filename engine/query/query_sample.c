@@ -16,6 +16,7 @@
  */
 #include <stdlib.h>
 
+#include "engine/query/query_large.h"
 #include "engine/query/query_record.h"
 #include "ftk/checksum.h"
 
@@ -173,10 +174,15 @@ place_read(struct sample *sample, uint32_t place, uint64_t first, uint64_t end)
         if (rc != FTK_OK)
             return rc;
         kiln_slice body = peek.value;
-        if (record_marks_get(&body, &stored) && !stored.in_parts &&
-            query_record_split(query, body.data, body.size))
+        const bool is_whole = record_marks_get(&body, &stored) && !stored.in_parts;
+
+        if (is_whole)
+            rc = query_body_fill(query, &stored, &body);
+        if (is_whole && rc == FTK_OK && query_record_split(query, body.data, body.size))
             record_test(sample, place);
         extension_peek_end(query->txn, &peek);
+        if (rc != FTK_OK)
+            return rc;
     }
     return FTK_OK;
 }

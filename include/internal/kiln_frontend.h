@@ -198,16 +198,17 @@ KILN_API kiln_status kiln_record_replace(kiln_txn *txn, kiln_container container
                                          const kiln_record *old, const kiln_record *record);
 
 /*
- * Append the one top-level value of `tail` to some consecutive records after the id
- * *id_inout, which becomes that of the last.  They are neither decoded nor searched one by one.
+ * Give the one top-level value of `value` to all records of a container, without visiting them.
+ * No record may have its field.  `first_id` is that of the first record.
  *
- * It ends early at a record that needs kiln_record_update, so *count_out may be 0.  That is every
- * record if the field is indexed, or the container has versions or a change feed.  After an error
- * no record has changed.
+ * *is_filled_out is false if the caller must update each record instead, because:
+ *   - the field is indexed;
+ *   - the container has a change feed or versions, or has had a record that was split;
+ *   - it has too many such values; or
+ *   - a replica may belong to an earlier release.
  */
-KILN_API kiln_status kiln_records_extend(kiln_txn *txn, kiln_container container,
-                                         const kiln_record *tail, uint64_t *id_inout,
-                                         uint32_t *count_out);
+KILN_API kiln_status kiln_container_fill(kiln_txn *txn, kiln_container container, uint64_t first_id,
+                                         const kiln_record *value, bool *is_filled_out);
 
 /*
  * Delete all records of a container, and count them.  Whole pages are unlinked, and no

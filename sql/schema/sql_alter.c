@@ -253,7 +253,7 @@ out:
 
 /* Gives the existing rows the new column's value, and checks them against the new constraints. */
 static kiln_status
-rows_conform(struct sql_table *table, const struct sql_table *after, int added)
+rows_conform(struct sql_table *table, const struct sql_table *after, int added, bool is_new_field)
 {
     kiln_sql *sql = table->sql;
     const struct sql_column *column = &after->columns[added >= 0 ? added : 0];
@@ -267,7 +267,8 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added)
         return sql_remote_rows_conform(table, after, added);
     sql->stamp_known = false;
     SQL_TRY(sql_sync(sql, NULL));
-    rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added, checks);
+    rc = sql_records_rewrite(sql_table_of_container(sql, table->container), added,
+                             is_new_field && !checks ? SQL_REWRITE_NEW_FIELD : SQL_REWRITE_CHECKED);
 out:
     return rc;
 }
@@ -451,7 +452,7 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     kiln_sql *sql = table->sql;
     uint32_t count = 0, same = 0;
     const bool shares = table->declaration == NULL && sql->remote == NULL; /* an added field */
-    kiln_field field;
+    kiln_field field = 0, namesake = 0;
     kiln_status rc = KILN_OK;
 
     while (count < table->column_count && !table->columns[count].hidden)
@@ -465,6 +466,9 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
     if (renames || (!adds && same < count))
         SQL_TRY(temporaries_check(sql, renames ? table->name : table->columns[same].name));
     SQL_TRY(txn_check(sql));
+    if (adds) /* records may have a field that their table lacks */
+        (void)kiln_container_field_find(sql->txn, table->container, after->columns[count].name,
+                                        &namesake, NULL);
     if (renames)
         SQL_TRY(table_rename(table, after));
     else if (adds)
@@ -479,7 +483,7 @@ difference_apply(struct sql_table *table, struct sql_table *after, sqlite3 *shad
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration, after->flexible));
     SQL_TRY(dependents_store(sql, shadow));
     if (adds || (!renames && same == count)) /* a newer SQLite can add constraints */
-        rc = rows_conform(table, after, adds ? (int)count : -1);
+        rc = rows_conform(table, after, adds ? (int)count : -1, field != namesake);
 out:
     return rc;
 }

@@ -739,45 +739,45 @@ default_is_uniform(const struct sql_table *table, const struct sql_column *added
            (strchr(text + 1, '(') == NULL || sql_token_after(sql_token_at(text)).kind == SQL_END);
 }
 
-/* The row has just got a uniform default, and has passed its checks.  Gives that value to the next
- * records, as far as those need no other work.  *id_inout becomes the last of them. */
+/* Gives all records the uniform default without visiting them, if the engine can.  The row is the
+ * first.  A default that is null needs nothing. */
 static kiln_status
-records_extend(struct sql_row *row, const kiln_item *value, uint64_t *id_inout,
-               uint64_t *done_inout, uint64_t total)
+records_fill(struct sql_row *row, const struct sql_column *added, bool *is_filled_out)
 {
     kiln_sql *sql = row->sql;
-    uint32_t count = 0;
+    kiln_item value;
     kiln_status rc;
 
+    SQL_TRY(sql_default_set(row, added));
+    *is_filled_out = kiln_record_find(row->record, added->path[0], 0, &value) != KILN_OK;
+    if (*is_filled_out)
+        goto out;
     kiln_record_clear(sql->record);
-    SQL_KILN(sql, sql_item_append(sql->record, value));
-    do {
-        /* No expression can use the new column yet. */
-        const bool was_exempt = kiln_txn_exempt(sql->txn, true);
-        rc = kiln_records_extend(sql->txn, row->table->container, sql->record, id_inout, &count);
-        (void)kiln_txn_exempt(sql->txn, was_exempt);
-        SQL_KILN(sql, rc);
-        if (count > 0)
-            SQL_TRY(sql_poll(sql, *done_inout += count, total));
-    } while (count > 0);
+    SQL_KILN(sql, sql_item_append(sql->record, &value));
+    const bool was_exempt = kiln_txn_exempt(sql->txn, true); /* no rule can use the column yet */
+
+    rc = kiln_container_fill(sql->txn, row->table->container, row->old_id, sql->record,
+                             is_filled_out);
+    (void)kiln_txn_exempt(sql->txn, was_exempt);
+    rc = sql_kiln(sql, rc);
 out:
     return rc;
 }
 
 static kiln_status
-slice_rewrite(struct sql_table *table, int added, bool checks, struct sql_id_slice *slice)
+slice_rewrite(struct sql_table *table, int added, enum sql_rewrite kind, struct sql_id_slice *slice)
 {
     kiln_sql *sql = table->sql;
     struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE};
     kiln_record_cursor *cursor = NULL;
     uint64_t count = 0;
-    kiln_item value;
+    bool is_filled = false;
     kiln_status rc = sql_rules_load(table);
 
     if (rc != KILN_OK)
         return rc;
     struct sql_column *column = added >= 0 ? &table->columns[added] : NULL;
-    const bool extends = column != NULL && !checks && default_is_uniform(table, column);
+    const bool may_fill = kind == SQL_REWRITE_NEW_FIELD && default_is_uniform(table, column);
 
     row.rules = table->rules;
     SQL_TRY(sql_row_enter(&row));
@@ -793,20 +793,11 @@ slice_rewrite(struct sql_table *table, int added, bool checks, struct sql_id_sli
         }
         if (n % POLL_RECORDS == 0)
             SQL_TRY(sql_poll(sql, n, count));
-        SQL_TRY(record_rewrite(&row, column, checks || column != NULL));
-        if (!extends)
-            continue;
-        if (kiln_record_find(row.record, column->path[0], 0, &value) != KILN_OK)
-            break; /* the default is null, which the other records have already */
-        SQL_TRY(records_extend(&row, &value, &row.old_id, &n, count));
-        if (row.old_id == UINT64_MAX)
+        if (may_fill && n == 1)
+            SQL_TRY(records_fill(&row, column, &is_filled));
+        SQL_TRY(record_rewrite(&row, column, kind != SQL_REWRITE_KEYS));
+        if (is_filled) /* the first row has passed the checks for all */
             break;
-        if (row.old_id != row.id) {
-            kiln_record_cursor_close(cursor);
-            cursor = NULL;
-            SQL_KILN(sql,
-                     kiln_record_cursor_open(sql->txn, table->container, row.old_id + 1, &cursor));
-        }
     }
     rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
 out:
@@ -815,9 +806,9 @@ out:
 }
 
 kiln_status
-sql_records_rewrite(struct sql_table *table, int added, bool checks)
+sql_records_rewrite(struct sql_table *table, int added, enum sql_rewrite kind)
 {
-    return slice_rewrite(table, added, checks, &(struct sql_id_slice){.count_max = UINT64_MAX});
+    return slice_rewrite(table, added, kind, &(struct sql_id_slice){.count_max = UINT64_MAX});
 }
 
 kiln_status
@@ -831,7 +822,7 @@ sql_keys_rewrite(struct sql_table *table, bool columns_may_change, struct sql_id
         is_visible |= !table->columns[i].hidden && table->columns[i].expression != NULL;
     kiln_status rc = sql_kiln(sql, kiln_txn_reindexes(sql->txn, !is_visible));
     if (rc == KILN_OK)
-        rc = slice_rewrite(table, -1, false, slice != NULL ? slice : &all);
+        rc = slice_rewrite(table, -1, SQL_REWRITE_KEYS, slice != NULL ? slice : &all);
     if (sql->txn != NULL) /* an error may have ended it */
         (void)kiln_txn_reindexes(sql->txn, false);
     return rc;

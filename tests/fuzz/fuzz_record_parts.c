@@ -71,7 +71,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (!record_marks_get(&value, &stored))
         return 0;
-    marks_bytes = (size_t)(record_marks_put(marks, stored.version, stored.in_parts) - marks);
+    marks_bytes = (size_t)(record_marks_put(marks, stored) - marks);
     require(marks_bytes == size - value.size &&
             (marks_bytes == 0 || memcmp(marks, data, marks_bytes) == 0));
     record_init(&record);

@@ -38,6 +38,7 @@ struct record_stored {
     uint64_t version; /* 0: its container keeps none */
     uint64_t changes; /* those of the transaction at kiln_record_get, plus 1; else 0 */
     bool in_parts;
+    uint8_t fills;            /* the number in its mark (record_fills.h); 0: it has none */
     bool pruned;              /* it has items of dropped fields, which were left out */
     uint32_t directory_bytes; /* not 0: the record is empty, and its body has the directory */
 };

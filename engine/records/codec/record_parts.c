@@ -46,6 +46,11 @@ record_marks_get(kiln_slice *value, struct record_stored *stored)
     struct ftk_span left = {value->data, value->size};
 
     *stored = (struct record_stored){0};
+    if (mark_take(&left, RECORD_MARK_FILLS)) {
+        stored->fills = (uint8_t)number_take(&left, DICT_FILLS_MAX);
+        *value = (kiln_slice){left.bytes, left.size};
+        return stored->fills != 0;
+    }
     if (mark_take(&left, RECORD_MARK_VERSION)) {
         stored->version = number_take(&left, UINT64_MAX);
         if (stored->version == 0)
@@ -57,24 +62,29 @@ record_marks_get(kiln_slice *value, struct record_stored *stored)
 }
 
 uint8_t *
-record_marks_put(uint8_t *to, uint64_t version, bool in_parts)
+record_marks_put(uint8_t *to, struct record_stored stored)
 {
-    if (version != 0) {
+    if (stored.version != 0) {
         *to++ = RECORD_MARK_VERSION;
-        to = ftk_varint_put(to, version);
+        to = ftk_varint_put(to, stored.version);
     }
-    if (in_parts)
+    if (stored.in_parts)
         *to++ = RECORD_MARK_PARTS;
+    if (stored.fills != 0) {
+        FTK_ASSERT(stored.version == 0 && !stored.in_parts);
+        *to++ = RECORD_MARK_FILLS;
+        *to++ = stored.fills;
+    }
     return to;
 }
 
 void
-record_marks_begin(struct ftk_buffer *value, uint64_t version, bool in_parts)
+record_marks_begin(struct ftk_buffer *value, struct record_stored stored)
 {
     uint8_t marks[RECORD_MARKS_BYTES_MAX];
 
     ftk_buffer_clear(value);
-    ftk_buffer_add(value, marks, (size_t)(record_marks_put(marks, version, in_parts) - marks));
+    ftk_buffer_add(value, marks, (size_t)(record_marks_put(marks, stored) - marks));
 }
 
 /* ---- runs of fields -------------------------------------------------------------------------- */

@@ -15,9 +15,9 @@
 bool record_marks_get(kiln_slice *value_inout, struct record_stored *stored_out);
 /* shapes: `to` has room for RECORD_MARKS_BYTES_MAX.  Returns their end. */
 enum { RECORD_MARKS_BYTES_MAX = 2 + FTK_VARINT_MAX };
-uint8_t *record_marks_put(uint8_t *to, uint64_t version, bool in_parts);
+uint8_t *record_marks_put(uint8_t *to, struct record_stored stored);
 /* Empty the buffer, and begin a value in it. */
-void record_marks_begin(struct ftk_buffer *value, uint64_t version, bool in_parts);
+void record_marks_begin(struct ftk_buffer *value, struct record_stored stored);
 
 /* Of a record whose head alone was read; else it is empty. */
 static inline struct ftk_span

@@ -27,6 +27,7 @@
  *      'T'   5         traits of the index with this number (from data format 6 on); none: all
  *      'T'   5         with DICT_INFERRED_BIT in the number: the type of the field with the other
  *                      bits as its number is inferred.  The row is a traits row with all bits set.
+ *      'V'   5         fills of the container with this number (from DICT_FORMAT_PATHS on)
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
@@ -105,6 +106,14 @@
  *      1      1    flags            1 the container keeps versions
  *      2      n    defaults         a record body (3) of up to KILN_DEFAULTS_BYTES_MAX bytes
  *
+ *    Fills row (codec/record_fills.h):
+ *      0      1    form             DICT_ROW_FORM
+ *      1      1    count            1..DICT_FILLS_MAX
+ *      2           count entries, each:
+ *                  last_id     8 bytes: the highest id that the fill covers
+ *                  offset      2 bytes: of its item, among the items
+ *                  then the items (3), one for each entry
+ *
  *    Traits row.  Bit n stands for part n.  A bit may be set without need, but never be missing:
  *      0      1    form             DICT_ROW_FORM
  *      1      2    repeated         a record has several values
@@ -115,6 +124,8 @@
  *
  *      [01 version]  a varint, 1 or more; only where versions are kept, and there 1 when absent
  *      body, or 02 and a directory (below)
+ *
+ *    or else 03, one byte with the number of the fills that the body includes, and the body.
  *
  *    Key 0 is no record: its value is a varint, the highest id ever given out; it is written when
  *    the record with that very id is deleted, so that ids are never given out twice.  The next id
@@ -130,7 +141,7 @@
  *      payload
  *
  *      FIELD CODE    MEANING
- *      0             the marks 01 and 02 at the beginning of a value; in a body, a mark (below)
+ *      0             the marks 01 to 03 at the beginning of a value; in a body, a mark (below)
  *      1..14         the field's number
  *      15            the number follows
  *      LENGTH CODE
@@ -281,7 +292,8 @@ enum {
     DICT_KIND_INDEX = 'I',
     DICT_KIND_COLUMNS = 'L',
     DICT_KIND_SETTINGS = 'S',
-    DICT_KIND_TRAITS = 'T'
+    DICT_KIND_TRAITS = 'T',
+    DICT_KIND_FILLS = 'V'
 };
 enum {
     DICT_INDEX_READY = 0,
@@ -365,15 +377,32 @@ struct dict_traits_row {
 };
 static_assert(sizeof(struct dict_traits_row) == 7, "frozen");
 
+enum { DICT_FILLS_MAX = 127, DICT_FILLS_ROW_BYTES_MAX = 4096 };
+
+struct dict_fills_row {
+    uint8_t form;
+    uint8_t count; /* the entries and the items follow */
+};
+static_assert(sizeof(struct dict_fills_row) == 2, "frozen");
+
+struct dict_fill_entry {
+    uint8_t last_id[8];
+    uint8_t offset[2];
+};
+static_assert(sizeof(struct dict_fill_entry) == 10, "frozen");
+
 /* An index row at its largest: header, name, and parts of 3 bytes, 33 numbers of 5 bytes and a
  * transform of 64 + 32 + 8; then 64 tests of 2 + 5 + 1 + 8 bytes, and their texts. */
 #define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 33 * 5 + 104) + 64 * 16 + 1024)
 static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT_ROW_BYTES_MAX,
               "no row is larger");
+static_assert(DICT_FILLS_ROW_BYTES_MAX <= DICT_ROW_BYTES_MAX, "no row is larger");
 
 /* 3. */
 #define RECORD_MARK_VERSION 1u
 #define RECORD_MARK_PARTS 2u
+#define RECORD_MARK_FILLS 3u
+#define RECORD_MARK_LAST RECORD_MARK_FILLS
 #define RECORD_PART_KEY_BYTES 16u
 #define RECORD_PART_UNIT 4096u
 #define RECORD_FIELD_DIRECT_MAX 14u

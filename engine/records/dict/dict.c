@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/records/codec/record_fills.h"
 #include "engine/db/extension.h"
 #include "engine/records/dict/index_condition.h"
 #include "ftk/checksum.h"
@@ -534,7 +535,7 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     ftk_status rc;
 
     FTK_ASSERT(model->number != 0 && model->coll != 0);
-    rc = ftk_zalloc(sizeof(*container) + model->defaults.size, (void **)&container);
+    rc = ftk_zalloc(sizeof(*container) + model->defaults.size + model->fills.size, (void **)&container);
     if (rc != FTK_OK) {
         if (plan != NULL)
             dict_entry_release(&plan->entry);
@@ -548,6 +549,12 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     container->defaults = (kiln_slice){container + 1, model->defaults.size};
     if (model->defaults.size > 0)
         memcpy(container + 1, model->defaults.data, model->defaults.size);
+    uint8_t *fills = (uint8_t *)(container + 1) + model->defaults.size;
+
+    if (model->fills.size > 0)
+        memcpy(fills, model->fills.data, model->fills.size);
+    container->fills = (kiln_slice){fills, model->fills.size};
+    container->filled_id = record_fills_last_id(container->fills);
     atomic_init(&container->entry.references, 1);
     container->entry.end = container_end;
     dict_entry_retain(&container->named->entry);
@@ -589,7 +596,8 @@ container_model(const struct dict_container *old)
                                    .plan = old->plan,
                                    .columns = old->columns,
                                    .versions = old->versions,
-                                   .defaults = old->defaults};
+                                   .defaults = old->defaults,
+ .fills = old->fills};
 }
 
 static ftk_status
@@ -607,6 +615,17 @@ dict_set_settings(struct dict *dict, uint32_t number, const struct dict_settings
 
     model.versions = settings->versions;
     model.defaults = settings->defaults;
+    return container_replace(dict, &model);
+}
+
+ftk_status
+dict_set_fills(struct dict *dict, uint32_t number, kiln_slice row)
+{
+    struct dict_container model = container_model(dict_container_of(dict, number));
+
+    if (dict->list_format < DICT_FORMAT_PATHS)
+        dict->list_format = DICT_FORMAT_PATHS;
+    model.fills = row;
     return container_replace(dict, &model);
 }
 

@@ -92,6 +92,8 @@ struct dict_container {
     struct column_list *columns; /* NULL: it is from an earlier release, and has no list yet */
     bool versions;               /* its records have them */
     kiln_slice defaults;         /* a record body, behind this struct */
+    kiln_slice fills; /* their row (codec/record_fills.h), after the defaults */
+    uint64_t filled_id; /* the highest id that a fill covers */
 };
 
 struct dict_settings {
@@ -112,7 +114,7 @@ struct dict {
     uint32_t field_capacity;
     uint32_t computed_count;
     uint32_t listed_count;        /* containers that have a list of columns */
-    uint32_t list_format;         /* the highest column_list_format so far */
+    uint32_t list_format;         /* the highest format that a list or a fill has needed */
     uint32_t local_count;         /* fields that are local to a container */
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */
@@ -209,6 +211,8 @@ ftk_status dict_add_index(struct dict *dict, const struct dict_index *model);
 /* Of a container that is there; the defaults are copied. */
 ftk_status dict_set_settings(struct dict *dict, uint32_t number,
                              const struct dict_settings *settings);
+/* Likewise; the row must be valid. */
+ftk_status dict_set_fills(struct dict *dict, uint32_t number, kiln_slice row);
 /* Take one out that is there.  After an error the dictionary is of no use. */
 ftk_status dict_remove_container(struct dict *dict, uint32_t number);
 ftk_status dict_remove_index(struct dict *dict, uint32_t number);

@@ -7,6 +7,7 @@
 
 #include "engine/db/extension.h"
 #include "engine/records/codec/record_utf8.h"
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/dict/index_condition.h"
 #include "ftk/bytes.h"
 
@@ -24,7 +25,7 @@ struct row_reader {
 void
 dict_key_put(uint8_t key[5], int kind, uint32_t number)
 {
-    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_TRAITS);
+    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_FILLS);
     key[0] = (uint8_t)kind;
     ftk_put_be32(key + 1, number);
 }
@@ -433,13 +434,41 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     return (size_t)(to - row_bytes);
 }
 
+/* Check the items that a row has for the records of its container. */
+static ftk_status
+items_check(const struct row_reader *reader, kiln_slice items)
+{
+    struct kiln_record record;
+    ftk_status rc;
+
+    record_init(&record);
+    rc = record_decode(&record, &reader->dict->types, items.data, items.size);
+    if (rc == FTK_OK)
+        rc = record_check_texts(&record);
+    record_release(&record);
+    return rc;
+}
+
+static ftk_status
+fills_row(const struct row_reader *reader)
+{
+    const kiln_slice row = {reader->at, (size_t)(reader->end - reader->at)};
+
+    if (!record_fills_are_valid(row) || dict_container_of(reader->dict, reader->number) == NULL)
+        return row_fail(reader, "added values of container", "malformed row or number");
+    const ftk_status rc = items_check(reader, record_fills_lacked(row, 1, 0));
+
+    if (rc == FTK_CORRUPT)
+        return row_fail(reader, "added values of container", "malformed value");
+    return rc != FTK_OK ? rc : dict_set_fills(reader->dict, reader->number, row);
+}
+
 static ftk_status
 settings_row(struct row_reader *reader)
 {
     const struct dict_settings_row *row = (const void *)reader->at;
     size_t row_bytes = (size_t)(reader->end - reader->at);
     struct dict_settings settings;
-    struct kiln_record defaults;
     ftk_status rc;
 
     if (row_bytes < sizeof(*row) || row_bytes > sizeof(*row) + KILN_DEFAULTS_BYTES_MAX ||
@@ -447,11 +476,7 @@ settings_row(struct row_reader *reader)
         dict_container_of(reader->dict, reader->number) == NULL)
         return row_fail(reader, "settings of container", "malformed row or number");
     settings = (struct dict_settings){row->flags != 0, {row + 1, row_bytes - sizeof(*row)}};
-    record_init(&defaults);
-    rc = record_decode(&defaults, &reader->dict->types, row + 1, settings.defaults.size);
-    if (rc == FTK_OK)
-        rc = record_check_texts(&defaults);
-    record_release(&defaults);
+    rc = items_check(reader, settings.defaults);
     if (rc == FTK_CORRUPT)
         return row_fail(reader, "settings of container", "malformed defaults");
     return rc != FTK_OK ? rc : dict_set_settings(reader->dict, reader->number, &settings);
@@ -554,6 +579,7 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     case DICT_KIND_COLUMNS: return columns_row(reader);
     case DICT_KIND_SETTINGS: return settings_row(reader);
     case DICT_KIND_TRAITS: return traits_row(reader);
+    case DICT_KIND_FILLS: return fills_row(reader);
     default: return FTK_FAIL(FTK_CORRUPT, "dictionary: unknown row kind %u", key[0]);
     }
 }

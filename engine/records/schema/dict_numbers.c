@@ -69,6 +69,8 @@ is_wanted(int collection, kiln_slice key, enum dict_rows rows)
         return rows == DICT_ROWS_ALL;
     if (collection == OF_TASKS)
         return rows != DICT_ROWS_FIELDS && *kind == TASK_KIND_BUILD;
+    if (*kind == DICT_KIND_FILLS) /* they belong to the records, which are not copied */
+        return false;
     if (*kind == DICT_KIND_TRAITS && key.size == 5 && (ftk_get_be32(kind + 1) & DICT_INFERRED_BIT))
         return true;
     return rows != DICT_ROWS_FIELDS || (*kind != DICT_KIND_INDEX && *kind != DICT_KIND_TRAITS);

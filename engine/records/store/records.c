@@ -78,6 +78,8 @@ high_read(struct records_txn *state, const struct dict_container *container, uin
     }
     rc = FTK_OK;
     *high_out = last > *kept_out ? last : *kept_out;
+    if (*high_out < container->filled_id) /* a rescue has lost the last records */
+        *high_out = container->filled_id;
 out:
     kiln_cursor_close(cursor);
     return rc;
@@ -146,9 +148,12 @@ gather_add(struct records_txn *state, struct record_gather *gather, uint64_t id,
     if (rc != FTK_OK)
         return rc;
     FTK_ASSERT(gather->known && id > gather->high); /* so keys ascend */
-    if (FTK_UNLIKELY(version != 0))
-        gather->bodies_bytes =
-            (uint32_t)(record_marks_put(gather->bodies + start, version, false) - gather->bodies);
+    if (FTK_UNLIKELY(version != 0)) {
+        const uint8_t *end =
+            record_marks_put(gather->bodies + start, (struct record_stored){.version = version});
+
+        gather->bodies_bytes = (uint32_t)(end - gather->bodies);
+    }
     record_gather_append(gather, id, record);
     state->pending_bytes += gather->bodies_bytes - start + RECORDS_GATHERED_BYTES;
     return rc;

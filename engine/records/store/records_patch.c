@@ -419,7 +419,7 @@ head_build(struct patch *patch, struct ftk_span directory, uint64_t version)
     ftk_status rc;
 
     FTK_TRY(limits_check(patch));
-    record_marks_begin(head, version, true);
+    record_marks_begin(head, records_marks_of(patch->container, patch->id, version, true));
     marks_bytes = head->size;
     for (size_t at = 0; at < count; at++) {
         const struct piece *piece = piece_at(patch, at);
@@ -438,7 +438,7 @@ head_build(struct patch *patch, struct ftk_span directory, uint64_t version)
     patch->head_changed = version != 0 || head->size - marks_bytes != directory.size ||
                           memcmp(head->bytes + marks_bytes, directory.bytes, directory.size) != 0;
     if (head->size == marks_bytes) /* nothing is left, and that is stored whole */
-        record_marks_begin(head, version, false);
+        record_marks_begin(head, records_marks_of(patch->container, patch->id, version, false));
 out:
     return rc;
 }

@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
@@ -63,6 +64,15 @@ records_body_decode(struct records_txn *state, const struct dict_container *cont
     return rc;
 }
 
+kiln_slice
+records_lacked(const struct dict_container *container, uint64_t id,
+               const struct record_stored *marks)
+{
+    if (marks->version != 0 || marks->in_parts)
+        return (kiln_slice){0};
+    return record_fills_lacked(container->fills, id, marks->fills);
+}
+
 static ftk_status
 marked_decode(struct records_txn *state, const struct dict_container *container, uint64_t id,
               kiln_slice value, struct kiln_record *record)
@@ -79,6 +89,10 @@ marked_decode(struct records_txn *state, const struct dict_container *container,
         memmove(record->body, value.data, value.size);
         stored.directory_bytes = (uint32_t)value.size;
     } else {
+        const kiln_slice lacked = records_lacked(container, id, &stored);
+
+        if (lacked.size > 0)
+            FTK_TRY(record_fills_append(record, value, lacked, &value));
         FTK_TRY(records_body_decode(state, container, id, value, record));
     }
     if (stored.version == 0 && container->versions) /* it is older than the setting */
@@ -93,8 +107,8 @@ ftk_status
 records_head_decode(struct records_txn *state, const struct dict_container *container, uint64_t id,
                     kiln_slice value, struct kiln_record *record)
 {
-    if (FTK_UNLIKELY(container->versions ||
-                     (value.size > 0 && *(const uint8_t *)value.data <= RECORD_MARK_PARTS)))
+    if (FTK_UNLIKELY(container->versions || id <= container->filled_id ||
+                     (value.size > 0 && *(const uint8_t *)value.data <= RECORD_MARK_LAST)))
         return marked_decode(state, container, id, value, record);
     return records_body_decode(state, container, id, value, record);
 }

@@ -261,6 +261,12 @@ bool records_go_in_parts(const struct records_txn *state, const struct dict_cont
  * these all or none. */
 ftk_status records_value_write(struct records_txn *state, const struct dict_container *container,
                                uint64_t id, kiln_slice value, uint32_t flags);
+/* The items of the container's fills that a record with these stored marks lacks. */
+kiln_slice records_lacked(const struct dict_container *container, uint64_t id,
+ const struct record_stored *marks);
+/* The marks with which this record is stored. */
+struct record_stored records_marks_of(const struct dict_container *container, uint64_t id,
+ uint64_t version, bool in_parts);
 ftk_status records_part_write(struct records_txn *state, const struct dict_container *container,
                               uint64_t id, uint64_t number, kiln_slice bytes);
 ftk_status records_statement(struct records_txn *state,

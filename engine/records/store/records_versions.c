@@ -165,6 +165,9 @@ records_settings_drop(struct records_txn *state, const struct dict_container *co
     dict_key_put(key, DICT_KIND_COLUMNS, container->number);
     if (container->columns != NULL)
         FTK_TRY(extension_delete(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)}));
+    dict_key_put(key, DICT_KIND_FILLS, container->number);
+    if (container->fills.size > 0)
+        FTK_TRY(extension_delete(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)}));
     dict_key_put(key, DICT_KIND_SETTINGS, container->number);
     if (container->versions || container->defaults.size > 0)
         rc = extension_delete(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)});

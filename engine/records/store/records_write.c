@@ -4,6 +4,7 @@
  * as a head and parts (README, rules 9 and 10).  Indexes are the caller's business.
  */
 #include "engine/records/codec/record_edit.h"
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/mem.h"
 
@@ -116,6 +117,17 @@ records_go_in_parts(const struct records_txn *state, const struct dict_container
     return container->versions || record_item_after(record, 0) < record->item_count;
 }
 
+struct record_stored
+records_marks_of(const struct dict_container *container, uint64_t id, uint64_t version,
+                 bool in_parts)
+{
+    struct record_stored marks = {.version = version, .in_parts = in_parts};
+
+    if (version == 0 && !in_parts && id <= container->filled_id)
+        marks.fills = record_fills_count(container->fills);
+    return marks;
+}
+
 /* What is written, or erased (record is NULL). */
 struct writing {
     struct records_txn *state;
@@ -204,10 +216,12 @@ store(const struct writing *writing)
     const struct kiln_record *record = writing->record;
     kiln_slice value = {record->body, record->body_bytes};
     bool in_parts = records_go_in_parts(state, writing->container, record);
+    const struct record_stored marks =
+        records_marks_of(writing->container, writing->id, writing->version, in_parts);
     ftk_status rc = FTK_OK;
 
-    if (in_parts || writing->version != 0) {
-        record_marks_begin(&state->value, writing->version, in_parts);
+    if (in_parts || marks.version != 0 || marks.fills != 0) {
+        record_marks_begin(&state->value, marks);
         if (in_parts)
             FTK_TRY(parts_write(writing, &state->value));
         else
@@ -250,7 +264,9 @@ records_write(struct records_txn *state, const struct dict_container *container,
     FTK_ASSERT(records_is_admitted(state));
     FTK_ASSERT(record == NULL ? old != NULL
                               : record->depth == 0 && (version != 0) == container->versions);
-    if (FTK_LIKELY(record != NULL && old != NULL && !old->in_parts && version == 0 &&
+    const bool needs_mark = version != 0 || id <= container->filled_id;
+
+    if (FTK_LIKELY(record != NULL && old != NULL && !old->in_parts && !needs_mark &&
                    record->body_bytes <= RECORDS_WHOLE_BYTES_MAX)) /* the usual update */
         return records_value_write(state, container, id,
                                    (kiln_slice){record->body, record->body_bytes}, KILN_PUT_UPDATE);

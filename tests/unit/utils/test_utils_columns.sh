@@ -59,6 +59,18 @@ run 0 sql widened "SELECT n, n = 'true' AS b FROM t WHERE n = '1'"
 prints out.txt '{"n":1,"b":0}'
 run 0 check widened
 
+# The same format: a and b were added with defaults.  Row 2 was written between, and row 3 after both.
+tar -xzf "$golden/dict5/filled.tar.gz"
+run 0 export filled
+mv out.txt filled.export
+run 0 import filled.imported filled.export --create
+run 0 rescue filled filled.rescued
+for db in filled{,.imported,.rescued}; do
+    run 0 sql "$db" "SELECT group_concat(x || ifnull(a, '-') || ifnull(b, '-'), ' ') AS r FROM t"
+    prints out.txt '{"r":"1a7 2-7 3a- 4c7 5a7"}'
+    run 0 check "$db"
+done
+
 # The column `name` of c is from a CSV file, and `key` from JSON.  Only the first has a fixed case.
 tar -xzf "$golden/dict4/tabular.tar.gz"
 run 0 export tabular

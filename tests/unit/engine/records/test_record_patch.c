@@ -618,7 +618,7 @@ a_patch_makes_no_record_that_cannot_be_read(void)
 
     OK(kiln_container_describe(world->txn, world->container, &info));
     for (int many = 0; many < 2; many++) { /* a part that is not read claims all that is allowed */
-        record_marks_begin(&head, 0, true);
+        record_marks_begin(&head, (struct record_stored){.in_parts = true});
         ftk_buffer_varint(&head, 2);
         ftk_buffer_varint(&head, many ? 300 : RECORD_BYTES_MAX / RECORD_PART_UNIT);
         ftk_buffer_varint(&head, many ? RECORD_ITEMS_MAX : 1);
