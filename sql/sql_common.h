@@ -61,6 +61,8 @@ bool sql_token_defines(struct sql_token token);
 /* The name without quotes.  False if the token is no name, or is too long for kiln. */
 enum { SQL_NAME_BYTES = KILN_NAME_MAX + 16 };
 bool sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES]);
+/* The same for a name of any length.  `name_out` has room for token.size + 1 bytes. */
+void sql_token_unquote(struct sql_token token, char *name_out);
 /* Is it this name, bare or quoted, in any case?  A text in single quotes counts. */
 bool sql_token_names(struct sql_token token, const char *name);
 /* Are both the same name?  One of size 0 is none. */
@@ -82,7 +84,7 @@ bool sql_blamed_each(const char *text, int offset,
                      bool (*visit)(void *context, const char *column, const char *field),
                      void *context);
 
-/* ---- sql_clauses.c: finds the parts of statements that SQLite compiles as a whole too -------- */
+/* ---- sql_spans.c ----------------------------------------------------------------------------- */
 
 struct sql_span {
     const char *text, *end;
@@ -95,30 +97,8 @@ void sql_literal_append(sqlite3_str *text, struct sql_token name);
 /* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any
  * other. */
 bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
-/* Removes ASC, DESC and COLLATE from a key.  Returns the collation, or a token of size 0. */
-struct sql_token sql_key_trim(struct sql_span *key_inout);
 /* Do they have the same tokens, apart from quotes, case, qualifiers and outer parentheses? */
 bool sql_spans_equal(struct sql_span a, struct sql_span b);
-/* Key `number` of a CREATE INDEX statement, trimmed; or with -1 its condition.  False: none. */
-bool sql_index_part(const char *text, int number, struct sql_span *part_out);
-/* The expression of generated column `number` of a CREATE TABLE statement. */
-bool sql_generated_find(const char *declaration, uint32_t number, struct sql_span *expression_out);
-struct sql_check {
-    struct sql_span expression;
-    struct sql_token name; /* size 0: none */
-};
-/* Moves to the next CHECK constraint; if `check` is zeroed, to the first. */
-bool sql_check_next(const char *declaration, struct sql_check *check);
-uint32_t sql_check_count(const char *declaration); /* which may be NULL */
-bool sql_reference_is_deferred(const char *declaration, uint32_t number);
-/* The ON CONFLICT of a constraint. */
-struct sql_on_conflict {
-    uint32_t item;         /* the column or table constraint that has it */
-    struct sql_token kind; /* NULL, UNIQUE, PRIMARY or CHECK */
-    struct sql_token keys; /* the token after that */
-    struct sql_token action;
-};
-bool sql_on_conflict_next(const char *declaration, struct sql_on_conflict *clause); /* likewise */
 
 /* ---- sql_hazards.c --------------------------------------------------------------------------- */
 

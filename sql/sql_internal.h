@@ -878,11 +878,12 @@ kiln_status sql_keys_rewrite(struct sql_table *table, bool columns_may_change,
 
 /* A CREATE TABLE statement without the constraints that stand for settings, such as CONSTRAINT
  * compressed.  *text_out is NULL if it has none. */
-kiln_status sql_settings_take(kiln_sql *sql, const char *text, char **text_out);
+kiln_status sql_settings_take(kiln_sql *sql, const struct sql_tree *tree, char **text_out);
 /* Gives a new table the settings of its original statement. */
-kiln_status sql_settings_apply(const struct sql_table *table, const char *text);
+kiln_status sql_settings_apply(const struct sql_table *table, const struct sql_tree *tree);
 /* Runs an ALTER TABLE, if it adds or drops such a constraint. */
-kiln_status sql_settings_alter(struct sql_table *table, struct sql_token action, bool *done_out);
+kiln_status sql_settings_alter(struct sql_table *table, const struct sql_tree *tree,
+                               bool *done_out);
 /* Adds the table's settings to a CREATE TABLE statement from sqlite3_malloc. */
 kiln_status sql_settings_show(const struct sql_table *table, char **text_inout);
 
@@ -905,8 +906,6 @@ kiln_status sql_remote_change(const struct sql_table *table, uint64_t id);
  * deletion. */
 kiln_status sql_base_changed(const struct sql_table *table, uint64_t previous, uint64_t id,
                              const kiln_record *record);
-/* Does a token from `at` on begin the constraint that names the partition key? */
-bool sql_names_partition_key(struct sql_token at);
 /* errors: KILN_UNSUPPORTED, with the message "... is not supported on a partitioned database". */
 kiln_status sql_remote_refuse(kiln_sql *sql, const char *what, const char *remedy);
 
@@ -942,8 +941,8 @@ kiln_status sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments
 /* Is it a REINDEX, or an ANALYZE?  The second function runs those. */
 bool sql_is_reindex_or_analyze(const char *text);
 kiln_status sql_reindex_or_analyze(kiln_sql *sql, const char *text);
-/* `action` is the token after the table's name. */
-kiln_status sql_alter(struct sql_table *current, const char *text, struct sql_token action);
+/* `tree` is that of sql_tree_parse_definition for the text. */
+kiln_status sql_alter(struct sql_table *current, const char *text, const struct sql_tree *tree);
 kiln_status sql_guard(kiln_sql *sql);
 kiln_status sql_external_begin(kiln_sql *sql);
 

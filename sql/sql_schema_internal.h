@@ -3,6 +3,7 @@
 #ifndef BINDINGS_SQL_SCHEMA_INTERNAL_H
 #define BINDINGS_SQL_SCHEMA_INTERNAL_H
 
+#include "sql/schema/sql_definition.h"
 #include "sql/schema/sql_rows.h"
 
 /* FNV-1a.  Names that differ only in case have the same hash. */
@@ -16,83 +17,20 @@ sql_name_hash(const char *name)
     return hash ^ hash >> 32;
 }
 
-/* ---- sql_definition.c, sql_plain.c ----------------------------------------------------------- */
-
-enum { SQL_GENERATED_VIRTUAL = 2, SQL_GENERATED_STORED = 3 }; /* as in PRAGMA table_xinfo */
-
-struct sql_defined_column {
-    const char *name, *type, *collation;
-    const char *default_text; /* NULL: none */
-    uint32_t primary;         /* its place in the PRIMARY KEY, from 1 */
-    uint32_t generated;       /* SQL_GENERATED_*; 0: it is not */
-    bool not_null;
-};
-
-struct sql_key_part {
-    int column; /* negative: an expression */
-    bool descending;
-    const char *collation; /* NULL: that of the column */
-};
-
-/* An index as SQLite would have it. */
-struct sql_key {
-    struct sql_key *next;
-    const char *name;
-    int origin; /* 'p' for a PRIMARY KEY, 'u' for UNIQUE, 'c' for CREATE INDEX */
-    bool unique, partial;
-    struct sql_key_part *parts;
-    uint32_t count;
-};
-
-struct sql_foreign_part {
-    int from;       /* a column of the child */
-    const char *to; /* NULL: that part of the parent's primary key */
-};
-
-struct sql_foreign_key {
-    struct sql_foreign_key *next;
-    const char *parent;
-    const char *on_update, *on_delete; /* "NO ACTION" and so on */
-    struct sql_foreign_part *parts;
-    uint32_t count;
-};
-
-/* What a CREATE TABLE statement says.  The arena holds everything. */
-struct sql_definition {
-    struct sql_arena arena;
-    const char *name;
-    const char *text; /* as sqlite_master shows it */
-    struct sql_defined_column *columns;
-    uint32_t column_count;
-    int key_column;                       /* the INTEGER PRIMARY KEY; -1: none */
-    struct sql_key *keys;                 /* of its constraints, as in PRAGMA index_list */
-    struct sql_foreign_key *foreign_keys; /* the last one first, as in PRAGMA foreign_key_list */
-    bool strict, without_rowid, autoincrement;
-    bool has_expressions; /* only SQLite can validate them */
-};
-
-/* Interprets a CREATE TABLE statement.  `is_stored`: it has been valid before.  Free the result
- * with sql_definition_free.  errors: KILN_INVALID, with SQLite's message. */
-kiln_status sql_definition_read(kiln_sql *sql, const char *text, bool is_stored,
-                                struct sql_definition **definition_out);
-/* The same for the first table of a shadow. */
-kiln_status sql_definition_of_shadow(kiln_sql *sql, sqlite3 *shadow,
-                                     struct sql_definition **definition_out);
-void sql_definition_free(struct sql_definition *definition); /* NULL is fine */
-/* Interprets a CREATE INDEX statement for a loaded table.  *text_out is the statement as
- * sqlite_master shows it.  The arena holds the results. */
-kiln_status sql_key_read(const struct sql_table *table, const char *text, struct sql_arena *arena,
-                         struct sql_key **key_out, const char **text_out);
-/* A copy with a terminating zero; NULL if memory is short. */
-char *sql_arena_text(struct sql_arena *arena, const char *text, size_t size);
-
-/* These two read the *plain* statements without SQLite.  They return false for any other, and if
- * memory is short.  The definition must be zeroed. */
-bool sql_plain_table_read(const char *text, struct sql_definition *definition);
-bool sql_plain_index_read(const struct sql_table *table, const char *text, struct sql_arena *arena,
-                          struct sql_key **key_out, const char **text_out);
-
 /* ---- sql_table.c ----------------------------------------------------------------------------- */
+
+static inline uint32_t
+sql_check_count(const struct sql_table *table)
+{
+    return table->definition != NULL ? table->definition->check_count : 0;
+}
+
+/* NULL: the table has none. */
+static inline const struct sql_check *
+sql_first_check(const struct sql_table *table)
+{
+    return table->definition != NULL ? table->definition->checks : NULL;
+}
 
 /* Sets the name, declaration, columns (without fields) and constraints of a zeroed table.  The
  * definition is moved, also after an error. */

@@ -9,38 +9,18 @@
 #define BINDINGS_SQL_WRITE_INTERNAL_H
 
 #include "sql/parse/sql_edits.h"
-#include "sql/schema/sql_rows.h"
+#include "sql/sql_schema_internal.h"
 
 enum {
     SQL_DEPTH_MAX = 200
 }; /* of triggers and cascades; each level takes some kilobytes of stack */
 enum { SQL_SETS_SUBTYPE = 0x1000000 }; /* SQLITE_RESULT_SUBTYPE, which older versions ignore */
 enum { SQL_JSON_SUBTYPE = 'J' };
-enum sql_verb { SQL_INSERT, SQL_UPDATE, SQL_DELETE };
-enum sql_timing { SQL_BEFORE, SQL_AFTER, SQL_INSTEAD };
 
 /* ---- sql_dml.c ------------------------------------------------------------------------------- */
 
-/* The beginning of an INSERT, UPDATE or DELETE. */
-struct sql_head {
-    enum sql_verb verb;
-    int conflict;                          /* SQLITE_REPLACE and so on; 0: it has no OR */
-    const char *start;                     /* after the WITH clause */
-    struct sql_token schema, table, alias; /* size 0: absent */
-    struct sql_token rest;
-};
-/* SQLITE_ABORT and so on; 0 for any other token. */
-int sql_conflict_of(struct sql_token token);
-/* False for any other statement. */
-bool sql_head_read(const char *text, struct sql_head *head_out);
-/* Is it an INSERT of one row of values? */
-bool sql_head_is_single(const struct sql_head *head);
-/* Does the list of an INSERT or a SET have this column? */
-bool sql_head_names(const struct sql_head *head, const struct sql_table *table, int column);
-/* Does the span name the table, or a view, which may read that table? */
-bool sql_may_read(const struct sql_table *table, struct sql_span span);
-/* The first such keyword outside parentheses, from `at` on; else the end. */
-struct sql_token sql_keyword_find(struct sql_token at, const char *word);
+/* Does this INSERT or UPDATE give the column a value? */
+bool sql_write_names(const struct sql_node *statement, const struct sql_table *table, int column);
 
 /* Columns with scalars (sql_scalars.c). */
 struct sql_terms {
@@ -126,10 +106,9 @@ struct sql_write {
 /* Any statement is accepted. */
 kiln_status sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out);
 void sql_write_free(struct sql_write *write);
-kiln_status sql_syntax_fail(kiln_sql *sql, struct sql_token at);
 /* Starts the text of a query on the table of one row, with the statement's WITH clause. */
-kiln_status sql_part_begin(const struct sql_write *write, const char *text,
-                           const struct sql_head *head, sqlite3_str *part);
+kiln_status sql_part_begin(const struct sql_write *write, const struct sql_node *statement,
+                           sqlite3_str *part);
 /* `rc` is the status so far.  Free *text_out with sqlite3_free, also after an error. */
 kiln_status sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out);
 
@@ -174,7 +153,7 @@ sql_size_is_allowed(const kiln_sql *sql, uint32_t size)
 /* ---- sql_direct_write.c, sql_clear.c --------------------------------------------------------- */
 
 /* Sets the members of the write and its upserts, after SQLite has compiled all parts. */
-void sql_direct_write_match(struct sql_write *write, const char *text);
+void sql_direct_write_match(struct sql_write *write, const struct sql_tree *tree);
 /* May the next run be direct?  Outside BEGIN it may not, because SQLite's step commits. */
 bool sql_direct_write_applies(const struct sql_write *write);
 /* These return false if SQLite must do the work.  The first needs sql_writer_join. */
@@ -194,7 +173,7 @@ kiln_status sql_clear_register(kiln_sql *sql);
 struct sql_unique {
     char name[KILN_NAME_MAX + 1];
     kiln_index index;
-    const char *text; /* its CREATE INDEX; NULL: none is stored */
+    struct sql_index_spans written; /* in its CREATE INDEX; empty if none is stored */
     bool primary;
     int action; /* its ON CONFLICT; 0: none */
     uint32_t count;
@@ -279,7 +258,9 @@ struct sql_writing {
     struct sql_write *running; /* the innermost */
     struct sql_rules *rules;
     struct sql_routine *view_triggers;
-    const kiln_record *shown; /* by the tables of one row */
+    struct sql_routine *temp_triggers; /* see sql_temp_triggers.c */
+    bool has_temp_triggers;            /* that list is loaded */
+    const kiln_record *shown;          /* by the tables of one row */
     uint64_t shown_id;
     const struct sql_row *shown_source;
     struct sql_assignment *assignment; /* it is being evaluated ... */
@@ -320,10 +301,9 @@ kiln_status sql_row_checks_apply(struct sql_row *row);
 kiln_status sql_row_parent_check(const struct sql_row *row, struct sql_reference *reference);
 /* Applies a conflict action to the violation in the session.  The row may be skipped. */
 kiln_status sql_row_violates(struct sql_row *row, int action);
-/* Is the list in parentheses at `at` that of the unique key?  A condition may follow, up to
- * `end`. */
+/* Is the ORDER of an upsert, with its WHERE, that of the unique key? */
 bool sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
-                        struct sql_token at, const char *end);
+                        const struct sql_node *target);
 
 /* ---- sql_one_row.c --------------------------------------------------------------------------- */
 
@@ -344,10 +324,9 @@ kiln_status sql_one_row_step(kiln_sql *sql, sqlite3_stmt *statement, const kiln_
 
 /* ---- sql_assignments.c ----------------------------------------------------------------------- */
 
-/* `set` is from SET to the end of its list.  `where` has a NULL text if there is no condition. */
-kiln_status sql_assignment_compile(struct sql_write *write, const char *text,
-                                   const struct sql_head *head, struct sql_span set,
-                                   struct sql_span where, struct sql_assignment *assignment);
+/* For the SET of an UPDATE, or that of an upsert with its WHERE. */
+kiln_status sql_assignment_compile(struct sql_write *write, const struct sql_node *set,
+                                   struct sql_assignment *assignment);
 void sql_assignment_free(struct sql_assignment *assignment);
 /* Sets row->values and row->given from row->old, or skips the row.  *rowid_out may be NULL. */
 kiln_status sql_assignment_evaluate(struct sql_assignment *assignment,
@@ -399,6 +378,8 @@ kiln_status sql_source_end(struct sql_row *row, kiln_status rc);
 
 /* ---- sql_temp_triggers.c --------------------------------------------------------------------- */
 
+/* Call it before an outermost statement, because the previous one may have changed them. */
+void sql_temp_triggers_forget(kiln_sql *sql);
 /* Does the statement give or assign this column? */
 bool sql_row_names(const struct sql_row *row, int column);
 /* Is the null in this column of an INSERT there because the statement omits the column? */
@@ -467,16 +448,15 @@ kiln_status sql_remote_place(struct sql_row *row); /* sets row->id */
 /* A trigger, or the action of a foreign key. */
 struct sql_routine {
     struct sql_routine *next;
-    const char *name; /* NULL: an action */
-    const char *view; /* NULL: it is on a table */
-    enum sql_timing timing;
+    const char *name;      /* NULL: an action */
+    const char *view;      /* NULL: it is on a table */
+    struct sql_tree *tree; /* of its CREATE TRIGGER */
     enum sql_verb verb;
-    struct sql_span event; /* the verb with its OF */
-    struct sql_span when, body;
-    struct sql_program *programs; /* compiled copies; a recursion needs several */
-    bool has_json;                /* it may call a JSON function */
+    const struct sql_node *columns, *when; /* after OF and after WHEN; either may be NULL */
+    const struct sql_node *steps;          /* the first */
+    struct sql_program *programs;          /* compiled copies; a recursion needs several */
+    bool has_json;                         /* it may call a JSON function */
     uint32_t running;
-    char text[];
 };
 kiln_status sql_routine_new(kiln_sql *sql, const char *name, const char *text,
                             struct sql_routine **routine_out);
@@ -496,8 +476,6 @@ kiln_status sql_view_collation(kiln_sql *sql, const char *view, struct sql_token
                                char **collation_out);
 
 /* ---- sql_references.c, sql_actions.c --------------------------------------------------------- */
-
-enum sql_action { SQL_NO_ACTION, SQL_RESTRICT, SQL_SET_NULL, SQL_SET_DEFAULT, SQL_CASCADE };
 
 /* A foreign key. */
 struct sql_reference {

@@ -175,10 +175,14 @@ text_compile(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
     struct sql_write *write = NULL;
-    struct sql_head head;
+    struct sql_tree *tree;
     kiln_status rc;
 
-    if (!sql_head_read(statement->text, &head)) {
+    SQL_TRY(sql_tree_take(sql, statement->text, &tree));
+    const bool writes = sql_node_writes(tree->root->first);
+
+    sql_tree_release(tree);
+    if (!writes) {
         SQL_TRY(sql_prepare_outermost(sql, statement->text, &statement->compiled));
         statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
         const char *compiled = sqlite3_sql(statement->compiled);

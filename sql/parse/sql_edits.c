@@ -115,12 +115,12 @@ is_only_column(const struct sql_node *value)
 /* A column is named without its qualifier.  That alias could hide another column from an ORDER BY,
  * so it is given only where an outer query sees it, and in a compound query. */
 static void
-names_keep(struct sql_edits *edits, const struct sql_tree *tree)
+names_keep(struct sql_edits *edits, const struct sql_node *top)
 {
     const uint32_t count = edits->count;
 
     qsort(edits->items, count, sizeof(*edits->items), edit_order);
-    SQL_EACH_NODE (result, tree->root, TREE_BIT(TREE_RESULT)) {
+    SQL_EACH_NODE (result, top, TREE_BIT(TREE_RESULT)) {
         const struct sql_node *value = result->first, *query = result->parent->parent->parent;
 
         if (result->name.size > 0 || value->kind == TREE_STAR ||
@@ -144,19 +144,21 @@ names_keep(struct sql_edits *edits, const struct sql_tree *tree)
 }
 
 static kiln_status
-edits_apply(kiln_sql *sql, struct sql_edits *edits, const char *text, char **text_out)
+edits_apply(kiln_sql *sql, struct sql_edits *edits, struct sql_span span, char **text_out)
 {
+    const char *text = span.text;
     sqlite3_str *copy = sqlite3_str_new(NULL);
     kiln_status rc = KILN_OK;
 
-    qsort(edits->items, edits->count, sizeof(*edits->items), edit_order);
-    for (const struct sql_edit *at = edits->items; at < edits->items + edits->count; at++) {
-        SQL_TRY(SQL_CHECK(sql, at->span.text >= text));
+    if (edits->count > 0)
+        qsort(edits->items, edits->count, sizeof(*edits->items), edit_order);
+    for (const struct sql_edit *at = edits->items; at != SQL_ITEMS_END(edits); at++) {
+        SQL_TRY(SQL_CHECK(sql, at->span.text >= text && at->span.end <= span.end));
         sqlite3_str_append(copy, text, (int)(at->span.text - text));
         sqlite3_str_appendall(copy, at->text);
         text = at->span.end;
     }
-    sqlite3_str_appendall(copy, text);
+    sqlite3_str_append(copy, text, (int)(span.end - text));
 out:
     if (rc != KILN_OK)
         sqlite3_str_reset(copy);
@@ -164,20 +166,42 @@ out:
     return rc == KILN_OK && *text_out == NULL ? sql_no_memory(sql) : rc;
 }
 
-kiln_status
-sql_edits_finish(kiln_sql *sql, struct sql_edits *edits, const struct sql_tree *tree,
-                 kiln_status rc, char **text_out)
+static kiln_status
+edits_free(kiln_sql *sql, struct sql_edits *edits, kiln_status rc)
 {
-    *text_out = NULL;
-    if (rc == KILN_OK && edits->count > 0) {
-        names_keep(edits, tree);
-        if (!edits->has_failed)
-            rc = edits_apply(sql, edits, tree->text, text_out);
-    }
     if (rc == KILN_OK && edits->has_failed)
         rc = sql_no_memory(sql);
     while (edits->count > 0)
         sqlite3_free(edits->items[--edits->count].text);
     sqlite3_free(edits->items);
     return rc;
+}
+
+static kiln_status
+span_print(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *top, struct sql_span span,
+           char **text_out)
+{
+    if (edits->count > 0)
+        names_keep(edits, top);
+    return edits->has_failed ? KILN_OK : edits_apply(sql, edits, span, text_out);
+}
+
+kiln_status
+sql_edits_finish(kiln_sql *sql, struct sql_edits *edits, const struct sql_tree *tree,
+                 kiln_status rc, char **text_out)
+{
+    *text_out = NULL;
+    if (rc == KILN_OK && edits->count > 0)
+        rc = span_print(sql, edits, tree->root, sql_span_of(tree->text), text_out);
+    return edits_free(sql, edits, rc);
+}
+
+kiln_status
+sql_edits_print(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *top, kiln_status rc,
+                char **text_out)
+{
+    *text_out = NULL;
+    if (rc == KILN_OK)
+        rc = span_print(sql, edits, top, top->span, text_out);
+    return edits_free(sql, edits, rc);
 }

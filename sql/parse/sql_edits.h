@@ -31,5 +31,9 @@ char *sql_copy_numbered(const struct sql_node *node);
  */
 kiln_status sql_edits_finish(kiln_sql *sql, struct sql_edits *edits, const struct sql_tree *tree,
                              kiln_status rc, char **text_out);
+/* The same for the text of one node, which has all the edits.  *text_out is NULL only after an
+ * error. */
+kiln_status sql_edits_print(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *top,
+                            kiln_status rc, char **text_out);
 
 #endif

@@ -112,23 +112,37 @@ sql_token_is_name(struct sql_token token)
     return !sqlite3_keyword_check(token.text, (int)token.size) || !sql_token_among(token, reserved);
 }
 
+void
+sql_token_unquote(struct sql_token token, char *name_out)
+{
+    const size_t quotes = token.kind == SQL_QUOTED;
+
+    for (size_t i = quotes; i < token.size - quotes; i++) {
+        *name_out++ = token.text[i];
+        if (quotes > 0 && token.text[0] != '[' && token.text[i] == token.text[0])
+            i++;
+    }
+    *name_out = '\0';
+}
+
 bool
 sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES])
 {
-    size_t quotes = token.kind == SQL_QUOTED, size = 0;
+    char whole[2 * SQL_NAME_BYTES + 2]; /* every character may be a doubled quote */
+    const bool is_short = token.size < SQL_NAME_BYTES;
 
     name_out[0] = '\0';
     if (token.kind != SQL_WORD && token.kind != SQL_QUOTED)
         return false;
-    for (size_t i = quotes; i < token.size - quotes; i++) {
-        if (size + 1 == SQL_NAME_BYTES)
-            return false;
-        name_out[size++] = token.text[i];
-        name_out[size] = '\0';
-        if (quotes > 0 && token.text[0] != '[' && token.text[i] == token.text[0])
-            i++;
+    if (is_short) {
+        sql_token_unquote(token, name_out);
+        return true;
     }
-    return true;
+    if (token.size >= sizeof(whole))
+        token.size = sizeof(whole) - 1;
+    sql_token_unquote(token, whole);
+    sqlite3_snprintf(SQL_NAME_BYTES, name_out, "%s", whole);
+    return strlen(whole) < SQL_NAME_BYTES;
 }
 
 bool

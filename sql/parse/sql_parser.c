@@ -83,17 +83,26 @@ sql_parser_advance(struct sql_parser *parser)
 }
 
 void
+sql_parser_reject(struct sql_parser *parser, struct sql_token at)
+{
+    if (parser->tree->is_whole)
+        parser->tree->stray = at;
+    parser->tree->is_whole = false;
+}
+
+void
 sql_parser_close(struct sql_parser *parser, bool skips)
 {
-    parser->tree->is_whole &= skips || parser->at.text[0] == ')';
-    for (size_t depth = 0; parser->at.kind != SQL_END && parser->at.text[0] != ';';) {
+    if (!skips && parser->at.text[0] != ')')
+        sql_parser_reject(parser, parser->at);
+    for (size_t depth = 0; !sql_parser_at_end(parser);) {
         const char first = sql_parser_advance(parser).text[0];
 
         if (first == ')' && depth-- == 0)
             return;
         depth += first == '(';
     }
-    parser->tree->is_whole = false;
+    sql_parser_reject(parser, parser->at);
 }
 
 struct sql_token
@@ -101,7 +110,7 @@ sql_parser_name(struct sql_parser *parser)
 {
     if (sql_token_is_name(parser->at))
         return sql_parser_advance(parser);
-    parser->tree->is_whole = false;
+    sql_parser_reject(parser, parser->at);
     return no_token;
 }
 
@@ -193,8 +202,10 @@ sql_tree_release(struct sql_tree *tree)
     sqlite3_free(tree);
 }
 
+enum goal { STATEMENTS, DEFINITION, VALUE };
+
 static kiln_status
-parse(struct sql_span text, bool is_value, struct sql_tree **tree_out)
+parse(struct sql_span text, enum goal goal, struct sql_tree **tree_out)
 {
     const size_t size = (size_t)(text.end - text.text);
     struct sql_tree *tree = sqlite3_malloc64(sizeof(*tree) + size + 1);
@@ -208,18 +219,20 @@ parse(struct sql_span text, bool is_value, struct sql_tree **tree_out)
     struct sql_parser parser = {.tree = tree,
                                 .at = {SQL_OTHER, tree->text, 0},
                                 .end = tree->text,
-                                .text_end = tree->text + size};
+                                .text_end = tree->text + size,
+                                .reads_definitions = goal == DEFINITION};
 
     (void)sql_parser_advance(&parser);
     tree->root = sql_parser_begin(&parser, TREE_SCRIPT);
-    if (is_value)
+    if (goal == VALUE)
         sql_parser_add(&parser, tree->root, sql_parse_value(&parser));
     else
         sql_parse_script(&parser, tree->root);
     (void)sql_parser_end(&parser, tree->root);
     if (SQL_CHECK(NULL, parser.depth == 0) != KILN_OK)
         parser.status = KILN_INTERNAL;
-    tree->is_whole &= parser.at.kind == SQL_END;
+    if (parser.at.kind != SQL_END)
+        sql_parser_reject(&parser, parser.at);
     sqlite3_free(parser.parameters.names);
     if (parser.status == KILN_OK)
         *tree_out = tree;
@@ -231,11 +244,17 @@ parse(struct sql_span text, bool is_value, struct sql_tree **tree_out)
 kiln_status
 sql_tree_parse(struct sql_span text, struct sql_tree **tree_out)
 {
-    return parse(text, false, tree_out);
+    return parse(text, STATEMENTS, tree_out);
+}
+
+kiln_status
+sql_tree_parse_definition(struct sql_span text, struct sql_tree **tree_out)
+{
+    return parse(text, DEFINITION, tree_out);
 }
 
 kiln_status
 sql_tree_parse_value(struct sql_span text, struct sql_tree **tree_out)
 {
-    return parse(text, true, tree_out);
+    return parse(text, VALUE, tree_out);
 }

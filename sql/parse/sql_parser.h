@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql/parse/sql_parser.h -- the state of the parser, which three files share.
+ * sql/parse/sql_parser.h -- the state of the parser, which its files share.
  *
  * A reader returns a node in any case, with the children that its kind requires.  After an error
  * the text has ended, and the nodes are garbage that sql_tree_parse does not return.
@@ -17,6 +17,7 @@ struct sql_parser {
     size_t parameter;       /* its number */
     const char *end;        /* of the token before `at` */
     const char *text_end;
+    bool reads_definitions; /* see sql_tree_parse_definition */
     uint32_t depth;
     kiln_status status;
     struct sql_parameters parameters;
@@ -38,6 +39,8 @@ void sql_parser_enter(struct sql_parser *parser);
 struct sql_node *sql_parser_leave(struct sql_parser *parser, struct sql_node *node);
 /* Moves past the next ")" that closes no later "(".  With `skips`, other tokens may precede it. */
 void sql_parser_close(struct sql_parser *parser, bool skips);
+/* Notes that the text leaves the grammar at this token. */
+void sql_parser_reject(struct sql_parser *parser, struct sql_token at);
 /* Takes a name or a text in single quotes. */
 struct sql_token sql_parser_name(struct sql_parser *parser);
 
@@ -55,7 +58,13 @@ static inline void
 sql_parser_expect(struct sql_parser *parser, const char *word)
 {
     if (!sql_parser_take(parser, word))
-        parser->tree->is_whole = false;
+        sql_parser_reject(parser, parser->at);
+}
+
+static inline bool
+sql_parser_at_end(const struct sql_parser *parser)
+{
+    return parser->at.kind == SQL_END || parser->at.text[0] == ';';
 }
 
 /* ---- sql_parser_values.c --------------------------------------------------------------------- */
@@ -81,6 +90,18 @@ bool sql_parser_at_query(const struct sql_parser *parser);
 struct sql_node *sql_parse_subquery(struct sql_parser *parser);
 /* A SOURCE that has not ended, with the name and the arguments of a table. */
 struct sql_node *sql_parse_table(struct sql_parser *parser, bool has_arguments);
+/* Names that commas separate. */
+struct sql_node *sql_parse_names(struct sql_parser *parser, enum sql_kind kind);
+/* The word after OR or ON CONFLICT, as for sql_conflict_of. */
+uint8_t sql_parse_conflict(struct sql_parser *parser);
+struct sql_node *sql_parse_query_or_write(struct sql_parser *parser);
+/* The statement should have ended.  It moves to that end. */
+void sql_parser_statement_end(struct sql_parser *parser);
 void sql_parse_script(struct sql_parser *parser, struct sql_node *script);
+
+/* ---- sql_parser_definitions.c ---------------------------------------------------------------- */
+
+/* The current token is CREATE, DROP or ALTER.  False if it has left the rest unread. */
+bool sql_parse_definition(struct sql_parser *parser, struct sql_node *statement);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/parse/sql_parser_statements.c -- parses queries and writes, also inside definitions. */
+/* sql/parse/sql_parser_statements.c -- parses queries and writes. */
 #include "sql/parse/sql_parser.h"
 
 static const char *const query_words[] = {"SELECT", "VALUES", "WITH", NULL};
@@ -17,15 +17,27 @@ name_read(struct sql_parser *parser, enum sql_kind kind)
     return sql_parser_end(parser, node);
 }
 
-static struct sql_node *
-names_read(struct sql_parser *parser, enum sql_kind kind)
+struct sql_node *
+sql_parse_names(struct sql_parser *parser, enum sql_kind kind)
 {
     struct sql_node *names = sql_parser_begin(parser, kind);
 
-    sql_parser_expect(parser, "(");
     do
         sql_parser_add(parser, names, name_read(parser, TREE_NAME));
     while (sql_parser_take(parser, ","));
+    return sql_parser_end(parser, names);
+}
+
+/* Its span has its parentheses. */
+static struct sql_node *
+names_read(struct sql_parser *parser, enum sql_kind kind)
+{
+    const char *start = parser->at.text;
+
+    sql_parser_expect(parser, "(");
+    struct sql_node *names = sql_parse_names(parser, kind);
+
+    names->span.text = start;
     sql_parser_close(parser, false);
     return sql_parser_end(parser, names);
 }
@@ -369,36 +381,61 @@ upsert_read(struct sql_parser *parser)
     return sql_parser_end(parser, upsert);
 }
 
+uint8_t
+sql_parse_conflict(struct sql_parser *parser)
+{
+    const struct sql_token word = sql_parser_name(parser);
+    const int action = sql_conflict_of(word);
+
+    if (action == 0)
+        sql_parser_reject(parser, word);
+    return (uint8_t)action;
+}
+
+static void
+insert_fill(struct sql_parser *parser, struct sql_node *insert)
+{
+    if (parser->at.text[0] == '(')
+        sql_parser_add(parser, insert, names_read(parser, TREE_NAMES));
+    if (sql_parser_take(parser, "DEFAULT"))
+        sql_parser_expect(parser, "VALUES");
+    else
+        sql_parser_add(parser, insert, query_read(parser, true));
+    while (at_upsert(parser))
+        sql_parser_add(parser, insert, upsert_read(parser));
+}
+
 /* The current token is the verb. */
 static void
 write_fill(struct sql_parser *parser, struct sql_node *write)
 {
-    (void)sql_parser_advance(parser);
-    if (sql_parser_take(parser, "OR"))
-        (void)sql_parser_name(parser);
+    write->name = sql_parser_advance(parser);
+    write->op = sql_token_is(write->name, "REPLACE") ? SQLITE_REPLACE : 0;
+    if (write->kind != TREE_DELETE && sql_parser_take(parser, "OR"))
+        write->op = sql_parse_conflict(parser);
     if (write->kind != TREE_UPDATE)
         sql_parser_expect(parser, write->kind == TREE_INSERT ? "INTO" : "FROM");
     struct sql_node *target = sql_parse_table(parser, false);
 
     sql_parser_add(parser, write, source_end(parser, target, sql_parser_take(parser, "AS")));
-    if (write->kind == TREE_INSERT) {
-        if (parser->at.text[0] == '(')
-            sql_parser_add(parser, write, names_read(parser, TREE_NAMES));
-        if (sql_parser_take(parser, "DEFAULT"))
-            sql_parser_expect(parser, "VALUES");
-        else
-            sql_parser_add(parser, write, query_read(parser, true));
-        while (at_upsert(parser))
-            sql_parser_add(parser, write, upsert_read(parser));
-    } else if (write->kind == TREE_UPDATE) {
+    if (write->kind == TREE_UPDATE) {
         sql_parser_add(parser, write, set_read(parser));
         if (sql_parser_take(parser, "FROM"))
             sql_parser_add(parser, write, from_read(parser));
     }
-    clause_add(parser, write, "WHERE", TREE_WHERE);
-    if (sql_parser_take(parser, "RETURNING"))
-        sql_parser_add(parser, write, results_read(parser));
-    order_and_limit_add(parser, write);
+    if (write->kind == TREE_INSERT)
+        insert_fill(parser, write);
+    else
+        clause_add(parser, write, "WHERE", TREE_WHERE);
+    if (sql_token_is(parser->at, "RETURNING")) {
+        const struct sql_token word = sql_parser_advance(parser);
+        struct sql_node *results = results_read(parser);
+
+        results->name = word;
+        sql_parser_add(parser, write, results);
+    }
+    if (write->kind != TREE_INSERT)
+        order_and_limit_add(parser, write);
 }
 
 /* ---- statements ------------------------------------------------------------------------------ */
@@ -414,8 +451,8 @@ verb_kind(struct sql_token verb)
     return sql_token_among(verb, query_words) ? TREE_QUERY : TREE_MISSING;
 }
 
-static struct sql_node *
-query_or_write_read(struct sql_parser *parser)
+struct sql_node *
+sql_parse_query_or_write(struct sql_parser *parser)
 {
     struct sql_node *statement = sql_parser_begin(parser, TREE_QUERY);
 
@@ -433,62 +470,32 @@ query_or_write_read(struct sql_parser *parser)
     return sql_parser_end(parser, statement);
 }
 
-static bool
-at_statement_end(const struct sql_parser *parser)
+void
+sql_parser_statement_end(struct sql_parser *parser)
 {
-    return parser->at.kind == SQL_END || parser->at.text[0] == ';';
-}
-
-/* Moves to a reserved word or a "(".  False if the statement ends first. */
-static bool
-word_seek(struct sql_parser *parser, const char *word)
-{
-    while (!at_statement_end(parser) && !sql_token_is(parser->at, word) &&
-           parser->at.text[0] != '(')
+    if (!sql_parser_at_end(parser))
+        sql_parser_reject(parser, parser->at);
+    while (!sql_parser_at_end(parser))
         (void)sql_parser_advance(parser);
-    return !at_statement_end(parser);
 }
 
-/* The current token is TRIGGER.  It reads up to the first statement of the body. */
-static void
-trigger_fill(struct sql_parser *parser, struct sql_node *trigger)
+static struct sql_node *
+other_read(struct sql_parser *parser)
 {
-    (void)word_seek(parser, "ON");
-    sql_parser_expect(parser, "ON");
-    do
-        (void)sql_parser_name(parser);
-    while (sql_parser_take(parser, "."));
-    if (sql_parser_take(parser, "FOR")) {
-        sql_parser_expect(parser, "EACH");
-        sql_parser_expect(parser, "ROW");
-    }
-    if (sql_parser_take(parser, "WHEN"))
-        sql_parser_add(parser, trigger, sql_parse_value(parser));
-    sql_parser_expect(parser, "BEGIN");
-}
+    struct sql_node *statement = sql_parser_begin(parser, TREE_OTHER);
+    bool is_read = false;
 
-/* False if it has no query or write.  Of the body of a trigger, it takes the first statement. */
-static bool
-other_fill(struct sql_parser *parser, struct sql_node *statement)
-{
     if (sql_parser_take(parser, "EXPLAIN") && sql_parser_take(parser, "QUERY"))
         sql_parser_expect(parser, "PLAN");
-    if (sql_parser_take(parser, "CREATE")) {
-        (void)(sql_parser_take(parser, "TEMP") || sql_parser_take(parser, "TEMPORARY"));
-        const bool is_view = sql_token_is(parser->at, "VIEW");
-
-        if (sql_token_is(parser->at, "TRIGGER"))
-            trigger_fill(parser, statement);
-        else if (!(is_view || sql_token_is(parser->at, "TABLE")) || !word_seek(parser, "AS"))
-            return false;
-        else if (is_view && parser->at.text[0] == '(')
-            sql_parser_add(parser, statement, names_read(parser, TREE_NAMES));
-        (void)sql_parser_take(parser, "AS");
+    if (sql_token_defines(parser->at)) {
+        is_read = sql_parse_definition(parser, statement);
+    } else if (verb_kind(parser->at) != TREE_MISSING) {
+        sql_parser_add(parser, statement, sql_parse_query_or_write(parser));
+        is_read = true;
     }
-    if (verb_kind(parser->at) == TREE_MISSING)
-        return false;
-    sql_parser_add(parser, statement, query_or_write_read(parser));
-    return true;
+    while (!is_read && !sql_parser_at_end(parser))
+        (void)sql_parser_advance(parser);
+    return statement;
 }
 
 void
@@ -497,14 +504,11 @@ sql_parse_script(struct sql_parser *parser, struct sql_node *script)
     while (parser->at.kind != SQL_END) {
         if (sql_parser_take(parser, ";"))
             continue;
-        const bool is_other = verb_kind(parser->at) == TREE_MISSING;
-        struct sql_node *statement =
-            is_other ? sql_parser_begin(parser, TREE_OTHER) : query_or_write_read(parser);
+        struct sql_node *statement = verb_kind(parser->at) == TREE_MISSING
+                                         ? other_read(parser)
+                                         : sql_parse_query_or_write(parser);
 
-        if ((!is_other || other_fill(parser, statement)) && !at_statement_end(parser))
-            parser->tree->is_whole = false;
-        while (!at_statement_end(parser))
-            (void)sql_parser_advance(parser);
+        sql_parser_statement_end(parser);
         sql_parser_add(parser, script, sql_parser_end(parser, statement));
         parser->parameters.count = 0;
     }

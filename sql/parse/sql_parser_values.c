@@ -254,7 +254,7 @@ operand_read(struct sql_parser *parser)
         return cast_read(parser);
     if (sql_token_is_name(at))
         return named_read(parser);
-    parser->tree->is_whole = false;
+    sql_parser_reject(parser, at);
     return sql_parser_end(parser, sql_parser_begin(parser, TREE_MISSING));
 }
 

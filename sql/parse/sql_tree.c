@@ -21,6 +21,14 @@ sql_tree_status(kiln_sql *sql, kiln_status status)
     return status == KILN_OK ? KILN_OK : sql_no_memory(sql);
 }
 
+kiln_status
+sql_syntax_fail(kiln_sql *sql, struct sql_token at)
+{
+    if (at.kind == SQL_END)
+        return sql_fail(sql, KILN_INVALID, "incomplete input");
+    return sql_fail(sql, KILN_INVALID, "near \"%.*s\": syntax error", (int)at.size, at.text);
+}
+
 void
 sql_tree_forget(kiln_sql *sql)
 {
@@ -128,6 +136,21 @@ sql_node_place(const struct sql_node *node)
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */
+
+int
+sql_conflict_of(struct sql_token token)
+{
+    static const char *const names[] = {[SQLITE_ROLLBACK] = "ROLLBACK",
+                                        [SQLITE_IGNORE] = "IGNORE",
+                                        [SQLITE_FAIL] = "FAIL",
+                                        [SQLITE_ABORT] = "ABORT",
+                                        [SQLITE_REPLACE] = "REPLACE"};
+
+    for (int i = SQLITE_ROLLBACK; i <= SQLITE_REPLACE; i++)
+        if (sql_token_is(token, names[i]))
+            return i;
+    return 0;
+}
 
 bool
 sql_node_orders(const struct sql_node *node)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "sql/schema/sql_definition.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_read_internal.h"
 
@@ -121,31 +122,15 @@ sql_type_adopt(const struct sql_table *table, struct sql_column *column, kiln_ty
     return true;
 }
 
-static bool
-is_partition_key(const struct sql_table *table, const struct sql_column *column)
-{
-    struct sql_token list = sql_token_at(table->declaration);
-    struct sql_span item = {0};
-
-    while (list.kind != SQL_END && !sql_token_is(list, "("))
-        list = sql_token_after(list);
-    for (const struct sql_column *at = table->columns; at <= column; at++)
-        if (!sql_list_next(&list, &item))
-            return false;
-    for (struct sql_token at = sql_token_at(item.text); at.text < item.end; at = sql_token_skip(at))
-        if (sql_token_is(at, "CONSTRAINT") && sql_token_names(sql_token_after(at), "partition_key"))
-            return true;
-    return false;
-}
-
 /* As in SQLite, an INTEGER PRIMARY KEY is never flexible.  Neither is a partition key, which is
  * hashed by its type. */
 void
 sql_type_settle(struct sql_table *table, struct sql_column *column)
 {
-    const bool is_key = column - table->columns == table->key_column;
+    const ptrdiff_t number = column - table->columns;
 
-    if (!table->flexible || is_key || is_partition_key(table, column))
+    if (!table->flexible || number == table->key_column ||
+        table->definition->columns[number].is_partition_key)
         return;
     const bool adopted = sql_type_adopt(table, column, KILN_ANY);
     SQL_ASSERT(adopted);

@@ -5,11 +5,10 @@
  * Every read of records first asks the remote (sql_partitions.h) for a superset of those that it
  * may see.  The rest of this folder then runs as on any database.
  */
+#include "sql/schema/sql_definition.h"
 #include "sql/sql_for_update.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
-
-#define KEY_CONSTRAINT "partition_key"
 
 static_assert((int)SQL_MATCHES_MAX >= (int)SQL_CONDITIONS_MAX &&
                   SQL_MATCHES_MAX >= KILN_INDEX_PARTS_MAX,
@@ -242,52 +241,28 @@ sql_remote_place(struct sql_row *row)
 /* ---- definitions ----------------------------------------------------------------------------- */
 
 static bool
-is_key_constraint(struct sql_token at)
-{
-    return sql_token_is(at, "CONSTRAINT") && sql_token_names(sql_token_after(at), KEY_CONSTRAINT);
-}
-
-bool
-sql_names_partition_key(struct sql_token at)
-{
-    while (at.kind != SQL_END && !is_key_constraint(at))
-        at = sql_token_after(at);
-    return at.kind != SQL_END;
-}
-
-static bool
 can_be_key(const struct sql_column *column)
 {
     return !column->repeated && column->collation == NULL &&
            (column->type == KILN_TEXT || column->type == KILN_INT || column->type == KILN_BYTES);
 }
 
-/* The column that has the constraint KEY_CONSTRAINT; -1: none. */
+/* The column that has the constraint SQL_PARTITION_KEY; -1: none. */
 static kiln_status
 named_key_find(const struct sql_table *table, int *column_out)
 {
-    struct sql_token list = sql_token_at(table->declaration);
-    struct sql_span item;
+    const struct sql_definition *definition = table->definition;
 
     *column_out = -1;
-    while (list.kind != SQL_END && !sql_token_is(list, "("))
-        list = sql_token_after(list);
-    for (uint32_t number = 0; sql_list_next(&list, &item); number++) {
-        struct sql_token first = sql_token_at(item.text);
-
-        for (struct sql_token at = first; at.text < item.end; at = sql_token_skip(at)) {
-            if (!is_key_constraint(at))
-                continue;
-            if (*column_out >= 0 || at.text == first.text || number >= table->column_count ||
-                !can_be_key(&table->columns[number]))
-                return sql_fail(table->sql, KILN_UNSUPPORTED,
-                                "table %s: CONSTRAINT " KEY_CONSTRAINT " belongs to one column of "
-                                "type INTEGER, TEXT or BLOB, without a collation",
-                                table->name);
-            *column_out = (int)number;
-        }
-    }
-    return KILN_OK;
+    for (uint32_t i = 0; i < definition->column_count; i++)
+        if (definition->columns[i].is_partition_key && can_be_key(&table->columns[i]))
+            *column_out = (int)i;
+    if (definition->partition_key_count == (*column_out >= 0 ? 1 : 0))
+        return KILN_OK;
+    return sql_fail(table->sql, KILN_UNSUPPORTED,
+                    "table %s: CONSTRAINT " SQL_PARTITION_KEY " belongs to one column of "
+                    "type INTEGER, TEXT or BLOB, without a collation",
+                    table->name);
 }
 
 kiln_status

@@ -89,34 +89,28 @@ static const char *
 obstacle_find(const struct sql_table *before, const struct sql_table *table, int added)
 {
     const struct sql_column *column = &table->columns[added];
-    uint32_t checks = sql_check_count(before->declaration);
-    struct sql_check check = {0};
+    uint32_t checks = sql_check_count(before);
 
     if (column->default_text != NULL && !is_local(table, column->path[0]))
         return "adding a default to a table that SQL has not defined";
     if (column->default_text != NULL && may_be_random(column->default_text))
         return "adding a column with a random default";
-    while (sql_check_next(table->declaration, &check)) {
-        if (!sql_check_names(&check, column->name))
+    for (const struct sql_check *check = sql_first_check(table); check != NULL;
+         check = check->next) {
+        if (!sql_check_names(check, column->name))
             continue;
-        if (names_another_column(table, &check, added))
+        if (names_another_column(table, check, added))
             return "adding a column with a CHECK on other columns";
         checks++;
     }
-    return checks != sql_check_count(table->declaration)
-               ? "adding a column with a CHECK that does not name it"
-               : NULL;
+    return checks != sql_check_count(table) ? "adding a column with a CHECK that does not name it"
+                                            : NULL;
 }
 
 static uint32_t
-references_count(const char *text)
+references_count(const struct sql_table *table)
 {
-    uint32_t count = 0;
-
-    for (struct sql_token at = sql_token_at(text != NULL ? text : ""); at.kind != SQL_END;
-         at = sql_token_after(at))
-        count += sql_token_is(at, "REFERENCES");
-    return count;
+    return table->definition != NULL ? table->definition->foreign_key_count : 0;
 }
 
 /* Give row->record the new column alone, and check it as ALTER TABLE checks each row. */
@@ -189,8 +183,7 @@ column_fill(const struct sql_table *before, struct sql_table *table, int added,
     for (size_t i = 0; i < list->count; i++)
         if (list->items[i].depth > 0)
             *obstacle_out = "adding a column whose default is a document with members";
-    if (list->count > 0 && row.references &&
-        references_count(table->declaration) > references_count(before->declaration))
+    if (list->count > 0 && row.references && references_count(table) > references_count(before))
         *obstacle_out = "adding a column with both a default and a foreign key";
     if (list->count > 0 && *obstacle_out == NULL)
         rc = value_store(&row, obstacle_out);

@@ -14,6 +14,7 @@ kiln_status sql_remote_rows_conform(const struct sql_table *table, const struct 
                                     int added);
 
 /* In sql_rules.c.  Apply only the CHECK constraints that name this column. */
+struct sql_check;
 struct sql_row;
 kiln_status sql_row_column_check(struct sql_row *row, const struct sql_column *column);
 bool sql_check_names(const struct sql_check *check, const char *name);

@@ -257,8 +257,7 @@ rows_conform(struct sql_table *table, const struct sql_table *after, int added, 
 {
     kiln_sql *sql = table->sql;
     const struct sql_column *column = &after->columns[added >= 0 ? added : 0];
-    const bool checks =
-        added < 0 || sql_check_count(after->declaration) > sql_check_count(table->declaration);
+    const bool checks = added < 0 || after->definition->check_count > sql_check_count(table);
     kiln_status rc;
 
     if (!checks && column->default_text == NULL && !column->not_null && column->expression == NULL)
@@ -498,19 +497,47 @@ placeholder_drop(struct sql_table *table, sqlite3 *shadow)
                          sqlite3_mprintf("ALTER TABLE \"%w\" DROP COLUMN \"$id\"", table->name));
 }
 
+/* The altered table is the first of the shadow. */
+static kiln_status
+definition_fetch(kiln_sql *sql, sqlite3 *shadow, struct sql_definition **definition_out)
+{
+    sqlite3_stmt *row = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_shadow_ask(sql, shadow, "SELECT sql FROM sqlite_master WHERE type = 'table'", NULL,
+                           &row));
+    SQL_TRY(sql_sqlite(sql, shadow, sqlite3_step(row)));
+    const char *text = (const char *)sqlite3_column_text(row, 0);
+
+    rc = text != NULL ? sql_definition_read(sql, text, SQL_TEXT_VALID, definition_out)
+                      : sql_no_memory(sql);
+out:
+    sqlite3_finalize(row);
+    return rc;
+}
+
+static bool
+adds_partition_key(const struct sql_tree *tree)
+{
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CONSTRAINT))
+        if (at->op == CONSTRAINT_NAME && sql_token_names(at->name, SQL_PARTITION_KEY))
+            return true;
+    return false;
+}
+
 kiln_status
-sql_alter(struct sql_table *current, const char *text, struct sql_token action)
+sql_alter(struct sql_table *current, const char *text, const struct sql_tree *tree)
 {
     kiln_sql *sql = current->sql;
     /* A private copy, with all columns. */
     struct sql_table table = {.sql = sql, .container = current->container};
     struct sql_table after = {.sql = sql};
-    bool adds = sql_token_is(action, "ADD");
+    bool adds = sql_token_is(tree->head.rest, "ADD");
     struct sql_definition *definition;
     sqlite3 *shadow = NULL;
     kiln_status rc;
 
-    if (sql->remote != NULL && sql_names_partition_key(action))
+    if (sql->remote != NULL && adds_partition_key(tree))
         return sql_remote_refuse(sql, "adding a partition key", "name it in CREATE TABLE");
     SQL_TRY(sql_table_load(current)); /* for the nearest name */
     SQL_TRY(sql_copy(sql, current->name, &table.name));
@@ -543,7 +570,7 @@ sql_alter(struct sql_table *current, const char *text, struct sql_token action)
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
     after.flexible = table.declaration != NULL ? table.flexible : sql->sqlite_defaults;
-    SQL_TRY(sql_definition_of_shadow(sql, shadow, &definition));
+    SQL_TRY(definition_fetch(sql, shadow, &definition));
     SQL_TRY(sql_table_describe(&after, definition));
     SQL_TRY(sql_remote_table_check(&after));
     sql_table_outdate(current);

@@ -2,7 +2,7 @@
 /*
  * sql/schema/sql_ddl.c -- CREATE and DROP.
  *
- * The first words of a statement decide whether it concerns kiln or SQLite's own temporary and
+ * The head of a statement decides whether it concerns kiln or SQLite's own temporary and
  * attached tables.  A statement for kiln is interpreted (sql_definition.c) or runs on a shadow
  * (sql_shadow.c), and its effect is then repeated in the dictionary.
  */
@@ -29,59 +29,44 @@ enum action {
 struct ddl {
     kiln_sql *sql;
     const char *text;
+    const struct sql_tree *tree;
     const kiln_datum *arguments;
     uint32_t argument_count;
     enum action action;
-    enum sql_object_type type;   /* of an object: a view or a trigger */
-    bool conditional;            /* IF EXISTS or IF NOT EXISTS */
-    bool table_has_schema;       /* the name after ON */
-    bool foreign;                /* it names TEMP, or a schema other than main */
-    struct sql_token kind, rest; /* TABLE, VIEW and so on; what follows the name */
-    const char *name_end;
+    enum sql_object_type type;     /* of an object: a view or a trigger */
+    bool foreign;                  /* it names TEMP, or a schema other than main */
     struct sql_index_build *build; /* of CREATE INDEX */
     char schema[SQL_NAME_BYTES], name[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
 };
 
-static void
-head_read(struct ddl *ddl)
+static enum action
+action_of(const struct sql_ddl_head *head)
 {
-    struct sql_token verb = sql_token_at(ddl->text), at = sql_token_after(verb);
-    bool creates = sql_token_is(verb, "CREATE"), drops = sql_token_is(verb, "DROP");
+    const bool creates = head->verb == SQL_CREATE;
 
-    ddl->foreign = sql_token_is(at, "TEMP") || sql_token_is(at, "TEMPORARY");
-    if (ddl->foreign || sql_token_is(at, "UNIQUE"))
-        at = sql_token_after(at);
-    ddl->kind = at;
-    ddl->action = OTHER;
-    if (sql_token_is(at, "TABLE"))
-        ddl->action = creates ? CREATE_TABLE : drops ? DROP_TABLE : ALTER_TABLE;
-    else if (sql_token_is(at, "INDEX") && (creates || drops))
-        ddl->action = creates ? CREATE_INDEX : DROP_INDEX;
-    else if ((sql_token_is(at, "VIEW") || sql_token_is(at, "TRIGGER")) && (creates || drops))
-        ddl->action = creates ? CREATE_OBJECT : DROP_OBJECT;
-    ddl->type = sql_token_is(at, "TRIGGER") ? SQL_TRIGGER : SQL_VIEW;
-    at = sql_token_after(sql_token_is(at, "VIRTUAL") ? sql_token_after(at) : at);
-    ddl->conditional = sql_token_is(at, "IF");
-    if (ddl->conditional)
-        at = sql_token_after(sql_token_after(creates ? sql_token_after(at) : at));
-    (void)sql_token_name(at, ddl->name);
-    if (sql_token_is(sql_token_after(at), ".")) {
-        (void)sql_token_name(at, ddl->schema);
-        ddl->foreign |= sqlite3_stricmp(ddl->name, "main") != 0;
-        at = sql_token_after(sql_token_after(at));
-        (void)sql_token_name(at, ddl->name);
+    if (head->verb == SQL_ALTER)
+        return head->object == SQL_DDL_TABLE ? ALTER_TABLE : OTHER;
+    switch (head->object) {
+    case SQL_DDL_TABLE: return creates ? CREATE_TABLE : DROP_TABLE;
+    case SQL_DDL_INDEX: return creates ? CREATE_INDEX : DROP_INDEX;
+    case SQL_DDL_VIEW:
+    case SQL_DDL_TRIGGER: return creates ? CREATE_OBJECT : DROP_OBJECT;
+    default: return OTHER;
     }
-    ddl->name_end = at.text + at.size;
-    ddl->rest = sql_token_after(at);
-    if (ddl->action == CREATE_INDEX || (ddl->action == CREATE_OBJECT && ddl->type == SQL_TRIGGER)) {
-        while (at.kind != SQL_END && !sql_token_is(at, "ON"))
-            at = sql_token_after(at);
-        at = sql_token_after(at);
-        ddl->table_has_schema = sql_token_is(sql_token_after(at), ".");
-        if (ddl->table_has_schema)
-            at = sql_token_after(sql_token_after(at));
-    }
-    (void)sql_token_name(at, ddl->table);
+}
+
+static void
+head_adopt(struct ddl *ddl)
+{
+    const struct sql_ddl_head *head = &ddl->tree->head;
+
+    ddl->action = action_of(head);
+    ddl->type = head->object == SQL_DDL_TRIGGER ? SQL_TRIGGER : SQL_VIEW;
+    (void)sql_token_name(head->schema, ddl->schema);
+    (void)sql_token_name(head->name, ddl->name);
+    (void)sql_token_name(head->table, ddl->table);
+    ddl->foreign =
+        head->is_temporary || (head->schema.size > 0 && !sql_token_names(head->schema, "main"));
 }
 
 kiln_status
@@ -119,7 +104,7 @@ index_create(const struct ddl *ddl, struct sql_table *table)
         SQL_TRY(sql_index_create(table, ddl->name, ddl->text, ddl->build));
         if (!ddl->build->begins)
             rc = sql_expiry_indexes_release(sql, container);
-    } else if (!ddl->conditional) {
+    } else if (!ddl->tree->head.is_conditional) {
         rc = sql_fail(sql, KILN_INVALID, "index %s already exists", ddl->name);
     }
 out:
@@ -132,7 +117,7 @@ index_drop(const struct ddl *ddl)
     kiln_index_info index;
     kiln_status rc = sql_index_resolve(ddl->sql, ddl->name, &index);
 
-    if (rc != KILN_OK || (index.index == 0 && ddl->conditional))
+    if (rc != KILN_OK || (index.index == 0 && ddl->tree->head.is_conditional))
         return rc;
     if (index.index == 0 && sql_object_find(ddl->sql, SQL_INDEX, ddl->name) != NULL)
         return sql_object_delete(ddl->sql, SQL_INDEX, ddl->name); /* a misfit */
@@ -152,7 +137,7 @@ object_create(const struct ddl *ddl)
 
     bool exists = sql_object_find(sql, ddl->type, ddl->name) != NULL ||
                   (is_view && sql_table_find(sql, ddl->name) != NULL);
-    if (exists && ddl->conditional)
+    if (exists && ddl->tree->head.is_conditional)
         return KILN_OK;
     if (exists && !is_view)
         return sql_fail(sql, KILN_INVALID, "trigger %s already exists", ddl->name);
@@ -194,7 +179,7 @@ object_drop(const struct ddl *ddl)
     if (sql_object_find(sql, ddl->type, ddl->name) != NULL)
         return is_view ? sql_objects_purge(sql, ddl->name)
                        : sql_object_delete(sql, SQL_TRIGGER, ddl->name);
-    if (ddl->conditional)
+    if (ddl->tree->head.is_conditional)
         return KILN_OK;
     return sql_fail(sql, KILN_INVALID, "no such %s: %s", is_view ? "view" : "trigger", ddl->name);
 }
@@ -235,16 +220,20 @@ table_create(kiln_sql *sql, const char *text, bool is_flexible)
 {
     struct sql_table table = {.sql = sql, .flexible = is_flexible};
     struct sql_definition *definition;
+    struct sql_tree *tree = NULL;
     char *shortened = NULL;
     kiln_status rc;
 
-    SQL_TRY(sql_settings_take(sql, text, &shortened));
-    SQL_TRY(sql_definition_read(sql, shortened != NULL ? shortened : text, false, &definition));
+    SQL_TRY(sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(text), &tree)));
+    SQL_TRY(sql_settings_take(sql, tree, &shortened));
+    SQL_TRY(
+        sql_definition_read(sql, shortened != NULL ? shortened : text, SQL_TEXT_NEW, &definition));
     SQL_TRY(sql_table_describe(&table, definition));
     SQL_TRY(table_define(&table));
     if (shortened != NULL)
-        rc = sql_settings_apply(&table, text);
+        rc = sql_settings_apply(&table, tree);
 out:
+    sql_tree_release(tree);
     sqlite3_free(shortened);
     sql_table_unload(&table);
     sqlite3_free(table.name);
@@ -335,7 +324,7 @@ table_create_as(const struct ddl *ddl)
     kiln_status rc;
 
     SQL_TRY(sql_copy(sql, ddl->name, &table.name));
-    query = sqlite3_mprintf("SELECT * FROM (%s\n)", ddl->rest.text + ddl->rest.size);
+    query = sqlite3_mprintf("SELECT * FROM (%.*s)", SQL_SPAN(ddl->tree->root->first->first->span));
     if (query == NULL)
         SQL_TRY(sql_no_memory(sql));
     SQL_TRY(sql_paths_expect(sql, query));
@@ -427,17 +416,14 @@ is_forget_definition(struct sql_token at)
            sql_token_after(next).kind == SQL_END;
 }
 
-/* DROP has no options, so a shadow would only check that nothing follows the name. */
 static kiln_status
 dictionary_change(const struct ddl *ddl)
 {
     kiln_sql *sql = ddl->sql;
     struct sql_table *table = sql_table_find(sql, ddl->table);
     bool is_view = sql_object_find(sql, SQL_VIEW, ddl->table) != NULL;
-    bool drops = sql_token_is(sql_token_at(ddl->text), "DROP");
+    bool drops = ddl->tree->head.verb == SQL_DROP;
 
-    if (drops && (ddl->rest.kind != SQL_END || ddl->name[0] == '\0'))
-        return sql_fail(sql, KILN_INVALID, "near \"%.20s\": syntax error", ddl->rest.text);
     bool is_statistics;
     if (drops_statistics(ddl, &is_statistics) != KILN_OK)
         return sql->status;
@@ -448,32 +434,32 @@ dictionary_change(const struct ddl *ddl)
     if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
         return drops ? object_drop(ddl) : object_create(ddl);
     if (ddl->action == CREATE_TABLE) {
-        if (ddl->conditional &&
+        if (ddl->tree->head.is_conditional &&
             (table != NULL || is_view || sqlite3_stricmp(ddl->name, "sqlite_sequence") == 0))
             return KILN_OK;
         kiln_status rc = sql_name_check(sql, ddl->name);
         if (rc != KILN_OK)
             return rc;
-        if (sql_token_is(ddl->rest, "AS"))
+        if (sql_token_is(ddl->tree->head.rest, "AS"))
             return table_create_as(ddl);
         return table_create(sql, ddl->text, sql->sqlite_defaults);
     }
     if (is_view)
         return sql_fail(sql, KILN_INVALID, "%s is a view, not a table", ddl->table);
-    if (ddl->action == ALTER_TABLE && is_forget_definition(ddl->rest))
+    if (ddl->action == ALTER_TABLE && is_forget_definition(ddl->tree->head.rest))
         return sql_definition_forget(sql, ddl->table);
-    if (table == NULL && drops && ddl->conditional)
+    if (table == NULL && drops && ddl->tree->head.is_conditional)
         return KILN_OK;
     if (table == NULL)
         return sql_fail(sql, KILN_INVALID, "no such table: %s", ddl->table);
     if (ddl->action == CREATE_INDEX)
         return index_create(ddl, table);
-    if (ddl->action == ALTER_TABLE && sql_token_is(ddl->rest, "EXPIRE"))
-        return sql_expiry_alter(table, ddl->rest);
+    if (ddl->action == ALTER_TABLE && sql_token_is(ddl->tree->head.rest, "EXPIRE"))
+        return sql_expiry_alter(table, ddl->tree->head.rest);
     if (ddl->action == ALTER_TABLE) {
         bool done;
-        kiln_status rc = sql_settings_alter(table, ddl->rest, &done);
-        return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->rest);
+        kiln_status rc = sql_settings_alter(table, ddl->tree, &done);
+        return rc != KILN_OK || done ? rc : sql_alter(table, ddl->text, ddl->tree);
     }
     return table_drop(table);
 }
@@ -563,7 +549,7 @@ static kiln_status
 done_check(const struct ddl *ddl, bool *done_out)
 {
     kiln_sql *sql = ddl->sql;
-    bool drops = sql_token_is(sql_token_at(ddl->text), "DROP"), exists;
+    bool drops = ddl->tree->head.verb == SQL_DROP, exists;
     kiln_status rc;
 
     *done_out = false;
@@ -586,8 +572,7 @@ done_check(const struct ddl *ddl, bool *done_out)
         exists |= sql_table_find(sql, ddl->name) != NULL ||
                   sql_object_find(sql, SQL_VIEW, ddl->name) != NULL;
     }
-    *done_out = drops ? !exists && ddl->rest.kind == SQL_END && ddl->name[0] != '\0'
-                      : exists && ddl->action != ALTER_TABLE;
+    *done_out = drops ? !exists : exists && ddl->action != ALTER_TABLE;
 out:
     return rc;
 }
@@ -630,13 +615,15 @@ out:
 static bool
 is_native(const struct ddl *ddl)
 {
+    static const char *const words[] = {
+        [SQL_DDL_INDEX] = "INDEX", [SQL_DDL_VIEW] = "VIEW", [SQL_DDL_TRIGGER] = "TRIGGER"};
     sqlite3 *sqlite = ddl->sql->sqlite;
     sqlite3_stmt *statement = NULL;
 
     if (ddl->foreign || ddl->action == CREATE_TABLE)
         return ddl->foreign;
     if (ddl->action == OTHER)
-        return !sql_token_is(ddl->kind, "VIRTUAL");
+        return ddl->tree->head.object != SQL_DDL_VIRTUAL_TABLE;
     if (ddl->action == CREATE_OBJECT && ddl->type == SQL_VIEW)
         return false;
     if (ddl->schema[0] != '\0')
@@ -651,7 +638,7 @@ is_native(const struct ddl *ddl)
         return false;
     const bool is_stored =
         ddl->action == DROP_OBJECT && sql_object_find(ddl->sql, ddl->type, ddl->name) != NULL;
-    char *text = sqlite3_mprintf("DROP %.*s %s\"%w\"", (int)ddl->kind.size, ddl->kind.text,
+    char *text = sqlite3_mprintf("DROP %s %s\"%w\"", words[ddl->tree->head.object],
                                  is_stored ? "temp." : "", ddl->name); /* which would hide it */
     bool found =
         text != NULL && sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK;
@@ -668,7 +655,7 @@ triggers_own_table(const struct ddl *ddl)
 
     if (ddl->action != CREATE_OBJECT || ddl->type != SQL_TRIGGER)
         return false;
-    if (!is_temporary || ddl->table_has_schema)
+    if (!is_temporary || ddl->tree->head.table_schema.size > 0)
         return false;
     return sql_table_find(ddl->sql, ddl->table) != NULL &&
            !sql_name_is_native(ddl->sql, ddl->table);
@@ -682,6 +669,9 @@ native_run(const struct ddl *ddl)
     sqlite3_stmt *statement = NULL;
     kiln_status rc;
 
+    const struct sql_token name = ddl->tree->head.name;
+    const size_t name_end = (size_t)(name.text - ddl->tree->text) + name.size;
+
     if (triggers_own_table(ddl))
         return sql_fail(sql, KILN_INVALID, "cannot create triggers on virtual tables");
     sql->has_native_names = sql->has_temp_names = true;
@@ -691,17 +681,17 @@ native_run(const struct ddl *ddl)
     sql->view_hazards |= ddl->action == CREATE_OBJECT
                              ? sql_text_hazards(ddl->text, ~(uint32_t)SQL_HAZARD_RANDOM)
                              : 0;
-    if (ddl->action == DROP_TABLE && ddl->conditional && ddl->schema[0] != '\0' &&
+    if (ddl->action == DROP_TABLE && ddl->tree->head.is_conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))
         return KILN_OK;
-    if (sql_token_is(ddl->kind, "VIRTUAL"))
-        SQL_TRY(sql_allowed_module(sql, ddl->rest));
+    if (ddl->tree->head.object == SQL_DDL_VIRTUAL_TABLE)
+        SQL_TRY(sql_allowed_module(sql, ddl->tree->head.rest));
     if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
         sql_temp_objects_doubt(sql);
     if (ddl->action == DROP_TABLE && sql->has_views) /* a rollback may bring its triggers back */
         sql_temp_objects_doubt(sql);
     if (ddl->action == CREATE_OBJECT)
-        return sql_temp_object_create(sql, ddl->text, ddl->name_end);
+        return sql_temp_object_create(sql, ddl->text, ddl->text + name_end);
     if (ddl->action == ALTER_TABLE && sql->has_views)
         SQL_TRY(sql_temp_objects_restore(sql));
     if (ddl->action != CREATE_TABLE)
@@ -714,34 +704,66 @@ out:
     return rc;
 }
 
+static kiln_status
+ddl_route(struct ddl *ddl)
+{
+    kiln_sql *sql = ddl->sql;
+    struct sql_index_build build = {.name = ddl->name};
+    bool is_done = false;
+    kiln_status rc = KILN_OK;
+
+    if (sql->has_attached) /* kiln's names come before attached ones */
+        SQL_TRY(sql_refresh(sql));
+    if (is_native(ddl))
+        return native_run(ddl);
+    if (ddl->action == OTHER)
+        return sql_fail(sql, KILN_INVALID,
+                        "kiln stores no virtual tables; create it in the schema temp, "
+                        "where it lasts until the session ends");
+    if (ddl->tree->head.is_conditional)
+        SQL_TRY(done_check(ddl, &is_done));
+    if (is_done)
+        goto out;
+    if (ddl->action != CREATE_INDEX)
+        return sql_atomically(sql, ddl_run, ddl);
+    ddl->build = &build;
+    rc = sql_index_build_run(sql, ddl->table, &build, ddl_run, ddl);
+    ddl->build = NULL;
+out:
+    return rc;
+}
+
+/* SQLite finds the other syntax errors, because it compiles the whole statement. */
+static bool
+has_syntax_error(const struct sql_tree *tree)
+{
+    const bool copies = tree->head.object == SQL_DDL_TABLE && sql_token_is(tree->head.rest, "AS");
+
+    if (tree->head.verb == SQL_DROP || copies)
+        return !tree->is_whole;
+    return !tree->head.is_whole;
+}
+
 kiln_status
 sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count)
 {
     struct ddl ddl = {.sql = sql, .text = text, .arguments = arguments, .argument_count = count};
-    bool is_done = false;
+    struct sql_tree *tree = NULL;
+    kiln_status rc;
 
-    SQL_REQUIRE(sql, sql_token_defines(sql_token_at(text)));
     if (!sql->owns_sqlite)
         return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
     if (sql->depth > 0)
         return sql_fail(sql, KILN_INVALID, "the schema cannot be changed during a write");
-    head_read(&ddl);
-    if (sql->has_attached &&
-        sql_refresh(sql) != KILN_OK) /* kiln's names come before attached ones */
-        return sql->status;
-    if (is_native(&ddl))
-        return native_run(&ddl);
-    if (ddl.action == OTHER)
-        return sql_fail(sql, KILN_INVALID,
-                        "kiln stores no virtual tables; create it in the schema temp, "
-                        "where it lasts until the session ends");
-    kiln_status rc = ddl.conditional ? done_check(&ddl, &is_done) : KILN_OK;
-    if (rc != KILN_OK || is_done)
-        return rc;
-    if (ddl.action != CREATE_INDEX)
-        return sql_atomically(sql, ddl_run, &ddl);
-    struct sql_index_build build = {.name = ddl.name};
-
-    ddl.build = &build;
-    return sql_index_build_run(sql, ddl.table, &build, ddl_run, &ddl);
+    SQL_TRY(sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(text), &tree)));
+    SQL_TRY(SQL_CHECK(sql, tree->head.verb != SQL_NO_DDL));
+    if (has_syntax_error(tree))
+        SQL_TRY(sql_syntax_fail(sql, tree->stray));
+    ddl.tree = tree;
+    head_adopt(&ddl);
+    sql_temp_triggers_forget(sql);
+    rc = ddl_route(&ddl);
+out:
+    sql_tree_release(tree);
+    return rc;
 }

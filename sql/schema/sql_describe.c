@@ -48,6 +48,11 @@ sql_columns_list(const struct sql_table *table, uint32_t width, struct sql_rows 
 kiln_status
 sql_foreign_keys_list(const struct sql_table *table, struct sql_rows *rows)
 {
+    static const char *const actions[] = {[SQL_NO_ACTION] = "NO ACTION",
+                                          [SQL_RESTRICT] = "RESTRICT",
+                                          [SQL_SET_NULL] = "SET NULL",
+                                          [SQL_SET_DEFAULT] = "SET DEFAULT",
+                                          [SQL_CASCADE] = "CASCADE"};
     const struct sql_foreign_key *key =
         table->definition != NULL ? table->definition->foreign_keys : NULL;
     kiln_status rc = KILN_OK;
@@ -59,8 +64,8 @@ sql_foreign_keys_list(const struct sql_table *table, struct sql_rows *rows)
                                       sql_text_datum(key->parent),
                                       sql_text_datum(table->columns[key->parts[i].from].name),
                                       sql_text_datum(key->parts[i].to),
-                                      sql_text_datum(key->on_update),
-                                      sql_text_datum(key->on_delete),
+                                      sql_text_datum(actions[key->on_update]),
+                                      sql_text_datum(actions[key->on_delete]),
                                       sql_text_datum("NONE")};
             rc = sql_rows_add(table->sql, rows, row, WIDTH_OF(row));
         }
@@ -82,21 +87,18 @@ key_add(void *context, const kiln_index_info *index)
 {
     struct keys *keys = context;
     const char *text = sql_index_stored(keys->table, index->name);
-    struct sql_span condition;
+    struct sql_key *key;
 
     if (text == NULL) {
         keys->needs_shadow |= sql_index_constraint(keys->table, index) == 0;
         return KILN_OK;
     }
-    struct sql_key *key = sql_arena_take(&keys->arena, sizeof(*key));
-    const char *name = sql_arena_text(&keys->arena, index->name, strlen(index->name));
-    if (key == NULL || name == NULL)
-        return sql_no_memory(keys->table->sql);
-    *key = (struct sql_key){.next = keys->first,
-                            .name = name,
-                            .origin = 'c',
-                            .unique = (index->flags & KILN_UNIQUE) != 0,
-                            .partial = sql_index_part(text, -1, &condition)};
+    const kiln_status rc =
+        sql_key_read(keys->table, text, SQL_TEXT_STORED, &keys->arena, &key, &text);
+
+    if (rc != KILN_OK)
+        return rc;
+    key->next = keys->first;
     keys->first = key;
     return KILN_OK;
 }
@@ -154,17 +156,21 @@ sql_index_parts_list(const struct sql_table *table, const char *name, uint32_t w
 {
     const char *text = sql_index_stored(table, name);
     struct sql_arena arena = {0};
+    kiln_status rc = KILN_OK;
 
     if (table->definition == NULL || table->without_rowid)
         return KILN_OK;
     struct sql_key *key = table->definition->keys;
     while (key != NULL && sqlite3_stricmp(key->name, name) != 0)
         key = key->next;
-    *is_done_out =
-        key != NULL || (text != NULL && sql_plain_index_read(table, text, &arena, &key, &text));
+    if (key == NULL && text != NULL)
+        SQL_TRY(sql_key_read(table, text, SQL_TEXT_STORED, &arena, &key, &text));
+    *is_done_out = key != NULL;
     for (uint32_t i = 0; *is_done_out && i < key->count; i++)
-        *is_done_out = key->parts[i].column < (int)table->definition->column_count;
-    kiln_status rc = *is_done_out ? parts_list(table, key, width, rows) : KILN_OK;
+        *is_done_out = (uint32_t)key->parts[i].column < table->definition->column_count;
+    if (*is_done_out)
+        rc = parts_list(table, key, width, rows);
+out:
     sql_arena_free(&arena);
     return rc;
 }

@@ -150,19 +150,20 @@ static char *
 key_expression(const struct sql_table *table, const char *text, uint32_t number)
 {
     static const char one[] = "1";
-    struct sql_span key, condition;
+    struct sql_index_spans spans;
     char name[SQL_NAME_BYTES];
 
-    if (!sql_index_part(text, (int)number, &key))
-        key = (struct sql_span){one, one + 1};
+    if (sql_index_spans_find(table->sql, text, &spans) != KILN_OK)
+        return NULL;
+    const struct sql_span key = number < spans.count ? spans.keys[number] : sql_span_of(one);
     const struct sql_token first = sql_token_at(key.text);
     const bool is_name = first.text + first.size == key.end && sql_token_name(first, name);
     const int owner = is_name ? sql_path_owner(table, name) : -1;
 
     if (owner >= 0)
         return sql_path_expression(table, (uint32_t)owner, name);
-    if (sql_index_part(text, -1, &condition))
-        return sqlite3_mprintf("CASE WHEN (%.*s\n) THEN (%.*s) END", SQL_SPAN(condition),
+    if (spans.condition.text != NULL)
+        return sqlite3_mprintf("CASE WHEN (%.*s\n) THEN (%.*s) END", SQL_SPAN(spans.condition),
                                SQL_SPAN(key));
     return sqlite3_mprintf("%.*s", SQL_SPAN(key));
 }
@@ -591,7 +592,7 @@ key_read(const struct sql_table *table, const char *name, const char *text, stru
          struct sql_key **key_out, const char **text_out)
 {
     char *requoted = NULL;
-    kiln_status rc = sql_key_read(table, text, arena, key_out, text_out);
+    kiln_status rc = sql_key_read(table, text, SQL_TEXT_NEW, arena, key_out, text_out);
 
     if (rc != KILN_INVALID || !table->sql->sqlite_defaults)
         return rc;
@@ -599,7 +600,7 @@ key_read(const struct sql_table *table, const char *name, const char *text, stru
     SQL_TRY(sql_quotes_of_index(table->sql, name, text, &requoted));
     if (requoted != NULL && (text = sql_arena_text(arena, requoted, strlen(requoted))) == NULL)
         SQL_TRY(sql_no_memory(table->sql));
-    rc = sql_key_read(table, text, arena, key_out, text_out);
+    rc = sql_key_read(table, text, SQL_TEXT_NEW, arena, key_out, text_out);
 out:
     sqlite3_free(requoted);
     return rc;

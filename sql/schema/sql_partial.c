@@ -365,7 +365,7 @@ sql_partial_read(const struct sql_table *table, const char *text, const kiln_ind
     struct translation translation = {.table = table, .partial = partial_out};
     kiln_sql *sql = table->sql;
     struct sql_tree *tree = NULL;
-    struct sql_span condition;
+    struct sql_index_spans spans;
     bool nullable = true;
     kiln_status rc = KILN_OK;
 
@@ -379,14 +379,15 @@ sql_partial_read(const struct sql_table *table, const char *text, const kiln_ind
     }
     if (sql->remote != NULL || sql->partition != NULL)
         goto out;
-    if (text == NULL || !sql_index_part(text, -1, &condition)) {
+    SQL_TRY(sql_index_spans_find(sql, text, &spans));
+    if (spans.condition.text == NULL) {
         partial_out->total = nullable;
         goto out;
     }
     if ((index->flags & KILN_UNIQUE) != 0)
         translation.marker = index->parts[index->part_count - 1].field;
     SQL_TRY(sql_shadow_open(sql, &translation.evaluator));
-    SQL_TRY(sql_tree_status(sql, sql_tree_parse_value(condition, &tree)));
+    SQL_TRY(sql_tree_status(sql, sql_tree_parse_value(spans.condition, &tree)));
     if (tree->is_whole)
         conjuncts_add(&translation, tree->root->first, 0);
     partial_out->total = partial_out->count > 0;

@@ -7,6 +7,7 @@
  * is the only stored state: CREATE TABLE removes the clause from the text, and listings add it.
  */
 #include "kiln_feed.h"
+#include "sql/parse/sql_edits.h"
 #include "sql/sql_schema_internal.h"
 
 /* Of two clauses for the feed, the later one in this list holds. */
@@ -15,33 +16,33 @@ static const char *const names[] = {"compressed", "change_feed", "change_feed_ol
                                     "\"EXPIRE ...\""};
 
 static enum clause
-clause_named(struct sql_token at)
+clause_named(const struct sql_node *constraint)
 {
-    for (enum clause each = 0; sql_token_is(at, "CONSTRAINT") && each < NONE; each++)
-        if (each == EXPIRY ? sql_expiry_is_named(sql_token_after(at))
-                           : sql_token_names(sql_token_after(at), names[each]))
+    for (enum clause each = 0; constraint->op == CONSTRAINT_NAME && each < NONE; each++)
+        if (each == EXPIRY ? sql_expiry_is_named(constraint->name)
+                           : sql_token_names(constraint->name, names[each]))
             return each;
     return NONE;
 }
 
-/* The end of the clause that begins at `at`; NULL if none does. */
-static const char *
-clause_end(struct sql_token at)
+/* The clause that begins with this constraint, and lasts to the end of its item. */
+static enum clause
+clause_at(const struct sql_node *constraint)
 {
-    static const char *const check[] = {"CHECK", "(", "1", ")"};
+    const struct sql_node *check = constraint->next;
+    int64_t value;
 
-    if (clause_named(at) == NONE)
-        return NULL;
-    at = sql_token_after(at);
-    bool has_check = sql_token_is(sql_token_after(at), check[0]);
-    for (size_t i = 0; has_check && i < sizeof(check) / sizeof(*check); i++) {
-        at = sql_token_after(at);
-        if (!sql_token_is(at, check[i]))
-            return NULL;
-    }
-    struct sql_token next = sql_token_after(at);
-    return next.kind == SQL_END || next.text[0] == ',' || next.text[0] == ')' ? at.text + at.size
-                                                                              : NULL;
+    if (check == NULL)
+        return clause_named(constraint);
+    if (check->op != CONSTRAINT_CHECK || check->next != NULL)
+        return NONE;
+    return sql_node_integer(check->first, &value) && value == 1 ? clause_named(constraint) : NONE;
+}
+
+static bool
+is_whole_item(const struct sql_node *constraint)
+{
+    return constraint->span.text == constraint->parent->span.text;
 }
 
 static kiln_status
@@ -54,39 +55,38 @@ misplaced(kiln_sql *sql, enum clause clause)
 }
 
 kiln_status
-sql_settings_take(kiln_sql *sql, const char *text, char **text_out)
+sql_settings_take(kiln_sql *sql, const struct sql_tree *tree, char **text_out)
 {
-    struct sql_token at = sql_token_at(text), previous = at;
-    sqlite3_str *copy = sqlite3_str_new(NULL);
-    const char *rest = text;
+    const struct sql_node *previous = NULL;
+    struct sql_edits edits = {0};
+    kiln_status rc = KILN_OK;
 
-    *text_out = NULL;
-    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at)) {
-        const char *end = clause_end(at);
-        if (end != NULL && !sql_token_is(previous, ",")) {
-            sqlite3_free(sqlite3_str_finish(copy));
-            return misplaced(sql, clause_named(at));
+    SQL_EACH_NODE (item, tree->root, TREE_BIT(TREE_ITEM)) {
+        SQL_EACH_CHILD (at, item) {
+            if (clause_at(at) == NONE)
+                continue;
+            if (previous == NULL || !is_whole_item(at))
+                SQL_TRY(misplaced(sql, clause_at(at)));
+            const char *comma = sql_token_at(previous->span.end).text;
+
+            sql_edit_replace(&edits, (struct sql_span){comma, item->span.end},
+                             sqlite3_mprintf("%s", ""));
         }
-        if (end != NULL) {
-            sqlite3_str_append(copy, rest, (int)(previous.text - rest));
-            rest = end;
-        }
+        previous = item;
     }
-    if (rest != text)
-        sqlite3_str_appendall(copy, rest);
-    *text_out = sqlite3_str_finish(copy);
-    return rest == text || *text_out != NULL ? KILN_OK : sql_no_memory(sql);
+out:
+    return sql_edits_finish(sql, &edits, tree, rc, text_out);
 }
 
 static kiln_status
-clause_set(const struct sql_table *table, struct sql_token at, bool is_on)
+clause_set(const struct sql_table *table, const struct sql_node *at, bool is_on)
 {
     kiln_sql *sql = table->sql;
     const enum clause clause = clause_named(at);
     const uint32_t feed = clause == FEED_OLD ? KILN_FEED_OLD : KILN_FEED_ON;
 
     if (clause == EXPIRY)
-        return sql_expiry_set_named(table, sql_token_after(at), is_on);
+        return sql_expiry_set_named(table, at->name, is_on);
     return sql_kiln(
         sql, clause == COMPRESSED
                  ? kiln_container_compress(sql->txn, table->container,
@@ -95,52 +95,62 @@ clause_set(const struct sql_table *table, struct sql_token at, bool is_on)
 }
 
 kiln_status
-sql_settings_apply(const struct sql_table *table, const char *text)
+sql_settings_apply(const struct sql_table *table, const struct sql_tree *tree)
 {
-    struct sql_token clauses[NONE] = {0};
+    const struct sql_node *clauses[NONE + 1] = {0};
     kiln_status rc = KILN_OK;
 
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (clause_end(at) == NULL)
-            continue;
-        if (clause_named(at) == EXPIRY && clauses[EXPIRY].text != NULL)
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CONSTRAINT)) {
+        if (clause_at(at) == EXPIRY && clauses[EXPIRY] != NULL)
             return sql_fail(table->sql, KILN_INVALID, "a table can have only one CONSTRAINT %s",
                             names[EXPIRY]);
-        clauses[clause_named(at)] = at;
+        clauses[clause_at(at)] = at;
     }
     for (enum clause each = 0; rc == KILN_OK && each < NONE; each++)
-        if (clauses[each].text != NULL)
+        if (clauses[each] != NULL)
             rc = clause_set(table, clauses[each], true);
     return rc;
 }
 
 /* A table may have an ordinary constraint of this name, which is left to SQLite. */
-static bool
-has_namesake(const char *declaration, enum clause clause)
+static kiln_status
+namesake_find(const struct sql_table *table, enum clause clause, bool *found_out)
 {
-    struct sql_token at = sql_token_at(declaration != NULL ? declaration : "");
+    struct sql_tree *tree = NULL;
+    kiln_status rc = KILN_OK;
 
-    while (at.kind != SQL_END && clause_named(at) != clause)
-        at = sql_token_after(at);
-    return at.kind != SQL_END;
+    *found_out = false;
+    if (table->declaration == NULL)
+        return rc;
+    SQL_TRY(sql_tree_status(table->sql,
+                            sql_tree_parse_definition(sql_span_of(table->declaration), &tree)));
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CONSTRAINT))
+        *found_out |= clause_named(at) == clause;
+out:
+    sql_tree_release(tree);
+    return rc;
 }
 
 kiln_status
-sql_settings_alter(struct sql_table *table, struct sql_token action, bool *done_out)
+sql_settings_alter(struct sql_table *table, const struct sql_tree *tree, bool *done_out)
 {
-    struct sql_token at = sql_token_after(action);
-    bool adds = sql_token_is(action, "ADD");
-    const char *end = clause_end(at);
-    kiln_status rc = end != NULL ? sql_table_load(table) : KILN_OK;
+    const bool adds = sql_token_is(tree->head.rest, "ADD");
+    bool has_namesake = false;
+    kiln_status rc = KILN_OK;
 
-    *done_out = rc == KILN_OK && end != NULL && sql_token_at(end).kind == SQL_END &&
-                (adds || (sql_token_is(action, "DROP") &&
-                          !has_namesake(table->declaration, clause_named(at))));
-    if (*done_out)
-        return clause_set(table, at, adds);
-    for (at = sql_token_after(at); adds && at.kind != SQL_END; at = sql_token_after(at))
-        if (clause_end(at) != NULL)
-            return misplaced(table->sql, clause_named(at));
+    *done_out = false;
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CONSTRAINT)) {
+        if (clause_at(at) == NONE || !tree->is_whole)
+            continue;
+        if (!is_whole_item(at))
+            return misplaced(table->sql, clause_at(at));
+        SQL_TRY(sql_table_load(table));
+        if (!adds)
+            SQL_TRY(namesake_find(table, clause_at(at), &has_namesake));
+        *done_out = !has_namesake;
+        return *done_out ? clause_set(table, at, adds) : KILN_OK;
+    }
+out:
     return rc;
 }
 
@@ -148,22 +158,26 @@ sql_settings_alter(struct sql_table *table, struct sql_token action, bool *done_
 static kiln_status
 clause_show(kiln_sql *sql, const char *name, char **text_inout)
 {
-    struct sql_token at = sql_token_at(*text_inout);
-    struct sql_span item;
+    struct sql_tree *tree;
+    struct sql_edits edits = {0};
+    char *shown;
+    kiln_status rc =
+        sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(*text_inout), &tree));
 
-    while (at.kind != SQL_END && !sql_token_is(at, "("))
-        at = sql_token_after(at);
-    while (sql_list_next(&at, &item))
-        continue;
-    char *text = *text_inout;
-    const char *rest = text;
-    for (struct sql_token last = sql_token_at(text); last.text < at.text;
-         last = sql_token_after(last))
-        rest = last.text + last.size;
-    *text_inout = sqlite3_mprintf("%.*s, \n\tCONSTRAINT %s CHECK (1)%s%s", (int)(rest - text), text,
-                                  name, *rest == '\n' ? "" : "\n", rest);
-    sqlite3_free(text);
-    return *text_inout != NULL ? KILN_OK : sql_no_memory(sql);
+    if (rc == KILN_OK && sql_node_has(tree->root, TREE_ITEM)) {
+        const char *end = tree->root->first->last->span.end;
+
+        sql_edit_append(
+            &edits, end,
+            sqlite3_mprintf(", \n\tCONSTRAINT %s CHECK (1)%s", name, *end == '\n' ? "" : "\n"));
+    }
+    rc = sql_edits_finish(sql, &edits, tree, rc, &shown);
+    if (shown != NULL) {
+        sqlite3_free(*text_inout);
+        *text_inout = shown;
+    }
+    sql_tree_release(tree);
+    return rc;
 }
 
 kiln_status

@@ -211,12 +211,11 @@ average_of(int64_t count, int64_t distinct)
 
 /* Appends the average for each prefix of the keys.  `text` is the CREATE INDEX, or NULL. */
 static kiln_status
-averages_add(kiln_sql *sql, const char *index, const char *text, const char *source, int64_t count,
-             sqlite3_str *stat)
+averages_add(kiln_sql *sql, const char *index, const struct sql_index_spans *spans,
+             const char *source, int64_t count, sqlite3_str *stat)
 {
     sqlite3_str *keys = sqlite3_str_new(NULL);
     sqlite3_stmt *parts = NULL;
-    struct sql_span expression;
     int64_t distinct;
     kiln_status rc;
     int code;
@@ -230,8 +229,8 @@ averages_add(kiln_sql *sql, const char *index, const char *text, const char *sou
         const char *collation = (const char *)sqlite3_column_text(parts, 1);
 
         sqlite3_str_appendall(keys, i > 0 ? ", " : "");
-        if (sqlite3_column_int(parts, 2) && text != NULL && sql_index_part(text, i, &expression))
-            sqlite3_str_appendf(keys, "(%.*s\n) COLLATE %s", SQL_SPAN(expression), collation);
+        if (sqlite3_column_int(parts, 2) && (uint32_t)i < spans->count)
+            sqlite3_str_appendf(keys, "(%.*s\n) COLLATE %s", SQL_SPAN(spans->keys[i]), collation);
         else
             sqlite3_str_appendf(keys, "%s COLLATE %s", column, collation);
         if (column == NULL || collation == NULL || sqlite3_str_errcode(keys) != SQLITE_OK)
@@ -254,19 +253,21 @@ index_analyze(const struct analysis *analysis, const char *index, const char *sh
     const char *table = analysis->table->name;
     const char *text = index != NULL ? sql_index_stored(analysis->table, index) : NULL;
     sqlite3_str *stat = sqlite3_str_new(NULL);
-    struct sql_span condition;
+    struct sql_index_spans spans;
+    char *source = NULL;
     int64_t count;
     kiln_status rc;
-    char *source = text != NULL && sql_index_part(text, -1, &condition)
-                       ? sqlite3_mprintf("main.\"%w\" WHERE %.*s\n", table, SQL_SPAN(condition))
-                       : sqlite3_mprintf("main.\"%w\"", table);
 
+    SQL_TRY(sql_index_spans_find(sql, text, &spans));
+    source = spans.condition.text != NULL
+                 ? sqlite3_mprintf("main.\"%w\" WHERE %.*s", table, SQL_SPAN(spans.condition))
+                 : sqlite3_mprintf("main.\"%w\"", table);
     SQL_TRY(source != NULL ? count_ask(sql, NULL, source, &count) : sql_no_memory(sql));
     if (count == 0)
         goto out;
     sqlite3_str_appendf(stat, "%lld", (long long)count);
     if (index != NULL)
-        SQL_TRY(averages_add(sql, index, text, source, count, stat));
+        SQL_TRY(averages_add(sql, index, &spans, source, count, stat));
     SQL_TRY(sqlite3_str_errcode(stat) != SQLITE_OK ? sql_no_memory(sql) : KILN_OK);
     rc =
         row_put(sql, analysis->coll, NULL, (const char *[]){table, shown, sqlite3_str_value(stat)});

@@ -273,7 +273,6 @@ static kiln_status
 column_describe(struct sql_table *table, const struct sql_defined_column *defined)
 {
     kiln_sql *sql = table->sql;
-    struct sql_span expression;
     struct sql_column *column;
     kiln_status rc;
 
@@ -285,17 +284,19 @@ column_describe(struct sql_table *table, const struct sql_defined_column *define
             sql_fail(sql, KILN_INVALID, "the type of column %s cannot be HIDDEN", column->name));
     sql_type_choose(column, table->strict);
     if (defined->generated != 0) {
-        if (!sql_generated_find(table->declaration, table->column_count - 1, &expression) ||
-            sql_column_is_json(column))
+        if (sql_column_is_json(column))
             SQL_TRY(sql_fail(sql, KILN_INVALID, "column %s.%s cannot be generated", table->name,
                              column->name));
-        column->expression = sqlite3_mprintf("%.*s", SQL_SPAN(expression));
-        if (column->expression == NULL)
-            SQL_TRY(sql_no_memory(sql));
+        SQL_TRY(sql_copy(sql, defined->expression, &column->expression));
     }
+    if (column->type == KILN_ANY && column->affinity == SQL_AFFINITY_NONE)
+        column->lacks = sql_mark_read(defined->written);
+    column->is_marked = column->lacks != 0;
+    column->keeps_types = column->type == KILN_ANY && sql_has_mark(defined->written, SQL_ANY_MARK);
     column->is_stored = defined->generated == SQL_GENERATED_STORED;
     column->primary = defined->primary;
     column->not_null = defined->not_null;
+    column->null_action = defined->null_action;
     if (defined->default_text != NULL)
         SQL_TRY(sql_copy(sql, defined->default_text, &column->default_text));
     if (sqlite3_stricmp(defined->collation, "BINARY") != 0 &&
@@ -305,24 +306,6 @@ column_describe(struct sql_table *table, const struct sql_defined_column *define
     }
 out:
     return rc;
-}
-
-static void
-marks_read(struct sql_table *table)
-{
-    struct sql_token list = sql_token_at(table->declaration);
-    struct sql_span item;
-
-    while (list.kind != SQL_END && !sql_token_is(list, "("))
-        list = sql_token_after(list);
-    for (uint32_t i = 0; i < table->column_count && sql_list_next(&list, &item); i++) {
-        struct sql_column *column = &table->columns[i];
-
-        if (column->type == KILN_ANY && column->affinity == SQL_AFFINITY_NONE)
-            column->lacks = sql_mark_read(item.text);
-        column->is_marked = column->lacks != 0;
-        column->keeps_types = column->type == KILN_ANY && sql_has_mark(item.text, SQL_ANY_MARK);
-    }
 }
 
 kiln_status
@@ -350,7 +333,6 @@ sql_table_describe(struct sql_table *table, struct sql_definition *definition)
     }
     for (uint32_t i = 0; i < definition->column_count; i++)
         SQL_TRY(column_describe(table, &definition->columns[i]));
-    marks_read(table);
 out:
     return rc;
 }
@@ -396,7 +378,7 @@ declared_load(struct sql_table *table)
     if (rc != KILN_OK || text == NULL)
         return rc;
     table->flexible = table->stored.is_flexible;
-    rc = sql_definition_read(table->sql, text, true, &definition);
+    rc = sql_definition_read(table->sql, text, SQL_TEXT_STORED, &definition);
     if (rc == KILN_OK)
         rc = sql_table_describe(table, definition);
     table->exact_rowid = sql_object_find(table->sql, SQL_TABLE, table->name) != NULL;

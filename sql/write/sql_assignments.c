@@ -20,57 +20,61 @@
 
 struct compiler {
     struct sql_write *write;
-    const char *text; /* of the whole statement */
-    const struct sql_head *head;
+    const struct sql_node *statement;
+    struct sql_token row_name;
     struct sql_assignment *assignment;
     sqlite3_str *query;
     uint32_t result_count;
 };
 
-static struct sql_token
-row_name(const struct sql_head *head)
-{
-    return head->alias.size > 0 ? head->alias : head->table;
-}
-
 enum { NOT_EXCLUDED = -2, EXCLUDED_ROWID = -1 };
 
-static int
-excluded_column(const struct compiler *compiler, struct sql_token at)
+static bool
+has_excluded(const struct compiler *compiler)
 {
-    struct sql_token dot = sql_token_after(at);
+    return compiler->write->verb == SQL_INSERT && !sql_token_names(compiler->row_name, "excluded");
+}
+
+static int
+excluded_column(const struct compiler *compiler, const struct sql_node *node)
+{
     char name[SQL_NAME_BYTES];
 
-    if (compiler->write->verb != SQL_INSERT || dot.text[0] != '.' ||
-        !sql_token_names(at, "excluded") || sql_token_names(row_name(compiler->head), "excluded") ||
-        !sql_token_name(sql_token_after(dot), name))
+    if (!has_excluded(compiler) || !sql_token_names(node->qualifier, "excluded") ||
+        !sql_token_name(node->name, name))
         return NOT_EXCLUDED;
     int column = sql_column_find(compiler->write->table, name);
-    if (column < 0 && !sql_table_has_rowid_named(compiler->write->table, sql_token_after(dot)))
+    if (column < 0 && !sql_table_has_rowid_named(compiler->write->table, node->name))
         return NOT_EXCLUDED;
     return column;
 }
 
 /* The column kiln$row makes a subquery with excluded.x depend on the row. */
 static void
-expression_append(const struct compiler *compiler, struct sql_span span)
+expression_append(const struct compiler *compiler, const struct sql_node *value)
 {
-    sqlite3_str_appendall(compiler->query, "(");
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at)) {
+    const struct sql_table *table = compiler->write->table;
+    const char *done = value->span.text;
+
+    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN)) {
         int column = excluded_column(compiler, at);
         if (column == NOT_EXCLUDED)
             continue;
-        const struct sql_table *table = compiler->write->table;
-        sqlite3_str_appendf(compiler->query, "%.*s ", (int)(at.text - span.text), span.text);
+        sqlite3_str_appendf(compiler->query, "%.*s ", (int)(at->span.text - done), done);
         bool noted =
             column >= 0 && sql_column_note(table, &table->columns[column], compiler->query);
         sqlite3_str_appendf(compiler->query, "kiln$excluded(%d, " SQL_ROW_COLUMN ")%s", column,
                             noted ? ")" : "");
-        at = sql_token_after(sql_token_after(at));
-        span.text = at.text + at.size;
+        done = at->span.end;
     }
-    sql_span_append(compiler->query, span);
+    sqlite3_str_append(compiler->query, done, (int)(value->span.end - done));
+}
+
+static void
+operand_append(const struct compiler *compiler, const struct sql_node *value)
+{
+    sqlite3_str_appendall(compiler->query, "(");
+    expression_append(compiler, value);
     sqlite3_str_appendall(compiler->query, ")");
 }
 
@@ -104,29 +108,29 @@ result_begin(struct compiler *compiler)
 }
 
 static kiln_status
-single_add(struct compiler *compiler, struct sql_token name, struct sql_span value)
+single_add(struct compiler *compiler, const struct sql_node *name, const struct sql_node *value)
 {
-    kiln_status rc = target_add(compiler, name, false);
+    kiln_status rc = target_add(compiler, name->name, false);
 
     result_begin(compiler);
     compiler->result_count++;
-    expression_append(compiler, value);
+    operand_append(compiler, value);
     return rc;
 }
 
 /* One evaluation of the subquery must give all its columns, so a function keeps them. */
 static kiln_status
-subquery_add(struct compiler *compiler, struct sql_token names, struct sql_span query)
+subquery_add(struct compiler *compiler, const struct sql_node *names, const struct sql_node *query)
 {
     uint32_t first = compiler->assignment->target_count, count = 0;
-    struct sql_span name;
     kiln_status rc = KILN_OK;
 
     result_begin(compiler);
     sqlite3_str_appendall(compiler->query, "(WITH kiln$values");
-    for (; sql_list_next(&names, &name); count++) {
-        SQL_TRY(target_add(compiler, sql_token_at(name.text), true));
+    SQL_EACH_CHILD (name, names) {
+        SQL_TRY(target_add(compiler, name->name, true));
         sqlite3_str_appendf(compiler->query, "%sc%u", count > 0 ? ", " : "(", count);
+        count++;
     }
     compiler->result_count++;
     sqlite3_str_appendall(compiler->query, ") AS ");
@@ -140,94 +144,62 @@ out:
 }
 
 static kiln_status
-row_value_add(struct compiler *compiler, struct sql_token names, struct sql_span value)
+assignment_add(struct compiler *compiler, const struct sql_node *assignment)
 {
-    struct sql_token values = sql_token_at(value.text), first = sql_token_after(values);
-    struct sql_token second = sql_token_after(sql_token_after(names));
-    struct sql_span name, item;
+    const struct sql_node *names = assignment->first, *value = sql_node_bare(assignment->last);
     kiln_status rc = KILN_OK;
 
-    if (second.text[0] == ')')
-        return single_add(compiler, sql_token_after(names), value);
-    bool enclosed = values.text[0] == '(' && sql_token_skip(values).text >= value.end;
-    if (enclosed && (sql_token_is(first, "SELECT") || sql_token_is(first, "WITH") ||
-                     sql_token_is(first, "VALUES"))) {
-        while (sql_list_next(&values, &item))
-            continue;
-        return subquery_add(compiler, names, (struct sql_span){first.text, values.text});
+    if (names->kind == TREE_NAME)
+        return single_add(compiler, names, assignment->last);
+    if (names->count == 1)
+        return single_add(compiler, names->first, assignment->last);
+    if (value->kind == TREE_QUERY)
+        return subquery_add(compiler, names, value);
+    if (value->kind != TREE_ROW || value->count != names->count)
+        return sql_fail(compiler->write->sql, KILN_INVALID,
+                        "the numbers of assigned columns and values differ");
+    value = value->first;
+    SQL_EACH_CHILD (name, names) {
+        SQL_TRY(single_add(compiler, name, value));
+        value = value->next;
     }
-    while (rc == KILN_OK && enclosed && names.text[0] != ')' && values.text[0] != ')' &&
-           sql_list_next(&names, &name) && sql_list_next(&values, &item))
-        rc = single_add(compiler, sql_token_at(name.text), item);
-    if (rc == KILN_OK && (names.text[0] != ')' || values.text[0] != ')'))
-        rc = sql_fail(compiler->write->sql, KILN_INVALID,
-                      "the numbers of assigned columns and values differ");
+out:
     return rc;
 }
 
-/* `set` is from SET to the end of its list. */
+/* `part` is a SET or a WHERE. */
 static kiln_status
-results_add(struct compiler *compiler, struct sql_span set)
+query_write(struct compiler *compiler, const struct sql_node *part, char **text_out)
 {
-    kiln_status rc = KILN_OK;
-
-    for (struct sql_token at = sql_token_at(set.text); at.text < set.end && rc == KILN_OK;) {
-        struct sql_token name = sql_token_after(at), sign = sql_token_skip(name);
-        if (sign.text[0] != '=')
-            return sql_syntax_fail(compiler->write->sql, sign);
-        struct sql_span value = {sign.text + strspn(sign.text, "="), NULL};
-        for (at = sql_token_at(value.text); at.text < set.end && at.text[0] != ',';)
-            at = sql_token_skip(at);
-        value.end = at.text;
-        rc = name.text[0] == '(' ? row_value_add(compiler, name, value)
-                                 : single_add(compiler, name, value);
-    }
-    return rc;
-}
-
-static kiln_status
-query_write(struct compiler *compiler, struct sql_span part, bool is_set, char **text_out)
-{
-    struct sql_token name = row_name(compiler->head);
     char row[SQL_ROW_NAME_BYTES];
     kiln_status rc;
 
     compiler->query = sqlite3_str_new(NULL);
-    SQL_TRY(sql_part_begin(compiler->write, compiler->text, compiler->head, compiler->query));
-    sqlite3_str_appendall(compiler->query, is_set ? "" : "SELECT NOT NOT ");
-    if (is_set)
-        SQL_TRY(results_add(compiler, part));
-    else
-        expression_append(compiler, part);
+    SQL_TRY(sql_part_begin(compiler->write, compiler->statement, compiler->query));
+    if (part->kind == TREE_SET) {
+        SQL_EACH_CHILD (assignment, part)
+            SQL_TRY(assignment_add(compiler, assignment));
+    } else {
+        sqlite3_str_appendall(compiler->query, "SELECT NOT NOT ");
+        operand_append(compiler, part->first);
+    }
     sqlite3_str_appendf(compiler->query, " FROM %s AS %.*s",
-                        sql_row_name(compiler->write->table, row), (int)name.size, name.text);
+                        sql_row_name(compiler->write->table, row), (int)compiler->row_name.size,
+                        compiler->row_name.text);
 out:
     return sql_text_finish(compiler->write->sql, compiler->query, rc, text_out);
 }
 
-static kiln_status
-excluded_check(kiln_sql *sql, const char *text)
-{
-    struct sql_tree *tree;
-    kiln_status rc;
-
-    SQL_TRY(sql_tree_take(sql, text, &tree));
-    SQL_EACH_NODE (upsert, tree->root, TREE_BIT(TREE_UPSERT))
-        if (sql_node_names_source(upsert, sql_token_at("excluded")))
-            SQL_TRY(
-                sql_fail(sql, KILN_INVALID,
-                         "a table in DO UPDATE cannot be called excluded; give it another alias"));
-out:
-    sql_tree_release(tree);
-    return rc;
-}
-
 kiln_status
-sql_assignment_compile(struct sql_write *write, const char *text, const struct sql_head *head,
-                       struct sql_span set, struct sql_span where,
+sql_assignment_compile(struct sql_write *write, const struct sql_node *set,
                        struct sql_assignment *assignment)
 {
-    struct compiler compiler = {write, text, head, assignment, NULL, 0};
+    const bool is_upsert = set->parent->kind == TREE_UPSERT;
+    const struct sql_node *statement = is_upsert ? set->parent->parent : set->parent;
+    struct compiler compiler = {.write = write,
+                                .statement = statement,
+                                .row_name = sql_source_name(sql_node_child(statement, TREE_SOURCE)),
+                                .assignment = assignment};
     uint32_t count = write->table->column_count;
     char *condition = NULL;
     kiln_status rc;
@@ -236,14 +208,15 @@ sql_assignment_compile(struct sql_write *write, const char *text, const struct s
     assignment->values = (sqlite3_value **)sql_alloc(count * sizeof(void *));
     if (assignment->given == NULL || assignment->values == NULL)
         return sql_no_memory(write->sql);
-    if (write->verb == SQL_INSERT && !sql_token_names(row_name(head), "excluded"))
-        SQL_TRY(excluded_check(write->sql, text));
-    SQL_TRY(query_write(&compiler, set, true, &assignment->text));
-    if (where.text != NULL) {
-        SQL_TRY(query_write(&compiler, where, false, &condition));
+    if (has_excluded(&compiler) && sql_node_names_source(set->parent, sql_token_at("excluded")))
+        return sql_fail(write->sql, KILN_INVALID,
+                        "a table in DO UPDATE cannot be called excluded; give it another alias");
+    SQL_TRY(query_write(&compiler, set, &assignment->text));
+    if (is_upsert && set->next != NULL) {
+        SQL_TRY(query_write(&compiler, set->next, &condition));
         SQL_TRY(sql_one_row_prepare(write->sql, condition, &assignment->condition));
     }
-    if (write->verb == SQL_INSERT || write->again_always)
+    if (is_upsert || write->again_always)
         rc = sql_one_row_prepare(write->sql, assignment->text, &assignment->statement);
 out:
     sqlite3_free(condition);

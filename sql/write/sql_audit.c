@@ -322,8 +322,11 @@ calls_unknown_function(kiln_sql *sql, const struct sql_object *view, uint32_t *v
 {
     char name[SQL_NAME_BYTES];
 
-    for (struct sql_token at = sql_keyword_find(sql_token_at(view->text), "AS"); at.kind != SQL_END;
-         at = sql_token_after(at)) {
+    struct sql_token at = sql_token_at(view->text);
+
+    while (at.kind != SQL_END && !sql_token_is(at, "AS"))
+        at = sql_token_skip(at);
+    for (; at.kind != SQL_END; at = sql_token_after(at)) {
         if (!sql_token_is_name(at) || !sql_token_name(at, name))
             continue;
         if (is_unknown_call(sql, at, name))

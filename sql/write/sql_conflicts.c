@@ -140,11 +140,10 @@ conflict_fail(struct sql_row *row, struct conflict *conflict, const struct sql_u
     sql_message(sql, "UNIQUE constraint failed");
     for (uint32_t p = 0; unique != NULL && p < unique->count; p++) {
         const struct sql_column *column = &table->columns[unique->columns[p]];
-        struct sql_span key;
         if (!column->hidden) {
             sql_message(sql, "%s%s %s.%s", sql->message, strchr(sql->message, ':') ? "," : ":",
                         table->name, column->name);
-        } else if (unique->text != NULL && sql_index_part(unique->text, (int)p, &key)) {
+        } else if (p < unique->written.count) {
             sql_message(sql, "UNIQUE constraint failed: index '%s'", unique->name);
             break;
         }
@@ -178,12 +177,15 @@ sql_index_violation(const struct sql_table *table, const kiln_index_options *ind
                     const char *text)
 {
     kiln_sql *sql = table->sql;
+    struct sql_index_spans spans;
+
+    if (sql_index_spans_find(sql, text, &spans) != KILN_OK)
+        return sql->status;
     sqlite3_str *keys = sqlite3_str_new(NULL);
-    struct sql_span key;
 
     for (uint32_t p = 0; p < index->part_count; p++) {
         int column = sql_column_of_part(table, &index->parts[p]);
-        if (text != NULL && !sql_index_part(text, (int)p, &key)) /* the part for its condition */
+        if (text != NULL && p == spans.count) /* the part for its condition */
             break;
         if (column < 0 || table->columns[column].hidden) {
             sqlite3_str_reset(keys);

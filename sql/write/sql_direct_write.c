@@ -84,11 +84,10 @@ static const struct sql_unique *
 key_find(const struct sql_write *write)
 {
     const struct sql_rules *rules = write->table->rules;
-    struct sql_span condition;
 
     for (uint32_t i = 0; i < rules->unique_count; i++) {
         const struct sql_unique *unique = &rules->uniques[i];
-        bool covered = unique->text == NULL || !sql_index_part(unique->text, -1, &condition);
+        bool covered = unique->written.condition.text == NULL;
         for (uint32_t p = 0; p < unique->count && covered; p++)
             covered = unique->transforms[p] == 0 &&
                       sql_terms_have(&write->conditions, unique->columns[p]);
@@ -217,15 +216,10 @@ bulk_compile(struct sql_write *write, const struct sql_tree *tree)
     const struct sql_node *source = tree->root->first->first, *set = source->next;
     kiln_sql *sql = write->sql;
     sqlite3_stmt *finder = NULL;
-    struct sql_head head;
     kiln_status rc = KILN_OK;
 
-    (void)sql_head_read(tree->text, &head);
     if (write->again.text == NULL)
-        rc = sql_assignment_compile(
-            write, tree->text, &head,
-            (struct sql_span){sql_keyword_find(head.rest, "SET").text, set->span.end},
-            (struct sql_span){0}, &write->again);
+        rc = sql_assignment_compile(write, set, &write->again);
     if (rc == KILN_OK && write->values.count == 0 && write->again.statement == NULL)
         rc = sql_one_row_prepare(sql, write->again.text, &write->again.statement);
     if (rc == KILN_OK)
@@ -242,13 +236,11 @@ bulk_compile(struct sql_write *write, const struct sql_tree *tree)
 }
 
 void
-sql_direct_write_match(struct sql_write *write, const char *text)
+sql_direct_write_match(struct sql_write *write, const struct sql_tree *tree)
 {
     const bool may_match = write->verb != SQL_INSERT || write->single || write->is_split;
-    struct sql_tree *tree =
-        may_match && table_is_plain(write->table) ? sql_tree_try(write->sql, text) : NULL;
 
-    if (tree == NULL)
+    if (!may_match || !table_is_plain(write->table))
         return;
     const struct sql_node *statement = tree->root->first;
 
@@ -259,7 +251,6 @@ sql_direct_write_match(struct sql_write *write, const char *text)
     write->is_direct = statement_matches(write, statement);
     if (statement->kind == TREE_UPDATE && !write->is_direct && bulk_matches(write, statement))
         bulk_compile(write, tree);
-    sql_tree_release(tree);
 }
 
 /* ---- running --------------------------------------------------------------------------------- */

@@ -2,129 +2,39 @@
 /*
  * sql/write/sql_dml.c -- compiles INSERT, UPDATE and DELETE.
  *
- * SQLite refuses upserts and most of RETURNING on a virtual table.  So those clauses are cut off at
- * their keywords, and each is compiled as a statement on the table of one row (sql_one_row.c).
+ * SQLite refuses upserts and most of RETURNING on a virtual table.  So those clauses are left out of
+ * the *main* statement, and each is compiled as a query on the table of one row (sql_one_row.c).
  */
 #include "sql/sql_write_internal.h"
 
-/* ---- the head -------------------------------------------------------------------------------- */
-
-int
-sql_conflict_of(struct sql_token token)
-{
-    static const char *const names[] = {[SQLITE_ROLLBACK] = "ROLLBACK",
-                                        [SQLITE_IGNORE] = "IGNORE",
-                                        [SQLITE_FAIL] = "FAIL",
-                                        [SQLITE_ABORT] = "ABORT",
-                                        [SQLITE_REPLACE] = "REPLACE"};
-
-    for (int i = SQLITE_ROLLBACK; i <= SQLITE_REPLACE; i++)
-        if (sql_token_is(token, names[i]))
-            return i;
-    return 0;
-}
-
-bool
-sql_head_read(const char *text, struct sql_head *head_out)
-{
-    struct sql_token at = sql_token_verb(text);
-
-    *head_out = (struct sql_head){.start = at.text};
-    if (sql_token_is(at, "UPDATE") || sql_token_is(at, "DELETE"))
-        head_out->verb = sql_token_is(at, "UPDATE") ? SQL_UPDATE : SQL_DELETE;
-    else if (sql_token_is(at, "REPLACE"))
-        head_out->conflict = SQLITE_REPLACE;
-    else if (!sql_token_is(at, "INSERT"))
-        return false;
-    at = sql_token_after(at);
-    if (sql_token_is(at, "OR")) {
-        head_out->conflict = sql_conflict_of(sql_token_after(at));
-        at = sql_token_after(sql_token_after(at));
-    }
-    at = head_out->verb != SQL_UPDATE ? sql_token_after(at) : at;
-    if (sql_token_is(sql_token_after(at), ".")) {
-        head_out->schema = at;
-        at = sql_token_after(sql_token_after(at));
-    }
-    head_out->table = at;
-    at = sql_token_after(at);
-    if (sql_token_is(at, "AS")) {
-        head_out->alias = sql_token_after(at);
-        at = sql_token_after(head_out->alias);
-    }
-    head_out->rest = at;
-    return true;
-}
-
-struct sql_token
-sql_keyword_find(struct sql_token at, const char *word)
-{
-    while (at.kind != SQL_END && !sql_token_is(at, word))
-        at = sql_token_skip(at);
-    return at;
-}
-
-static bool
-is_upsert(struct sql_token at)
-{
-    if (!sql_token_is(at, "ON") || !sql_token_is(sql_token_after(at), "CONFLICT"))
-        return false;
-    at = sql_token_after(sql_token_after(at));
-    return sql_token_is(at, "(") || sql_token_is(at, "DO");
-}
-
-/* The next upsert or RETURNING; else the end. */
-static struct sql_token
-tail_find(struct sql_token at)
-{
-    while (at.kind != SQL_END && !is_upsert(at) && !sql_token_is(at, "RETURNING"))
-        at = sql_token_skip(at);
-    return at;
-}
-
-static bool
-is_order_or_limit(struct sql_token at)
-{
-    return sql_token_is(at, "ORDER") || sql_token_is(at, "LIMIT");
-}
-
-/* Visits the names of a list in parentheses, or one name. */
-static void
-names_visit(struct sql_token at, void (*visit)(void *context, struct sql_token name), void *context)
-{
-    struct sql_span item;
-
-    if (at.text[0] != '(')
-        visit(context, at);
-    while (sql_list_next(&at, &item))
-        visit(context, sql_token_at(item.text));
-}
-
-/* Visits the columns that the SET at `at` assigns, if `visit` is given.  Returns the token after
- * its list. */
-static struct sql_token
-set_visit(struct sql_token at, void (*visit)(void *context, struct sql_token name), void *context)
-{
-    struct sql_token previous = at;
-
-    for (bool first = true; at.kind != SQL_END;
-         first = false, previous = at, at = sql_token_skip(at)) {
-        if (visit != NULL && (first || at.text[0] == ','))
-            names_visit(sql_token_after(at), visit, context);
-        else if (sql_token_is(at, "WHERE") || sql_token_is(at, "RETURNING") || is_upsert(at) ||
-                 is_order_or_limit(at) ||
-                 (sql_token_is(at, "FROM") && !sql_token_is(previous, "DISTINCT")))
-            break;
-    }
-    return at;
-}
-
-struct marking {
-    const struct sql_table *table;
-    bool *given; /* NULL: only `sought` matters */
-    int sought;
-    bool found;
+/* A write to one of kiln's tables, while it is compiled. */
+struct compiler {
+    struct sql_write *write;
+    const struct sql_node *statement, *target;
+    const struct sql_node *with, *returning; /* either may be NULL */
+    struct sql_edits edits;                  /* that give the main statement */
 };
+
+/* ---- the columns that it names --------------------------------------------------------------- */
+
+/* The list of an INSERT, or the SET of an UPDATE; NULL: it has none. */
+static const struct sql_node *
+list_of(const struct sql_node *statement)
+{
+    return sql_node_child(statement, statement->kind == TREE_INSERT ? TREE_NAMES : TREE_SET);
+}
+
+/* The next NAME of a column in such a list, which may be NULL.  `at` NULL gives the first. */
+static const struct sql_node *
+name_next(const struct sql_node *list, const struct sql_node *at)
+{
+    if (list == NULL)
+        return NULL;
+    at = at != NULL ? sql_node_skip(list, at) : list;
+    while (at != NULL && at->kind != TREE_NAME)
+        at = sql_node_is_value(at) ? sql_node_skip(list, at) : at->first;
+    return at;
+}
 
 static bool
 is_key_name(const struct sql_table *table, int column)
@@ -134,22 +44,31 @@ is_key_name(const struct sql_table *table, int column)
 
 /* Of the names of the INTEGER PRIMARY KEY, only the last one counts. */
 static void
-name_mark(void *context, struct sql_token token)
+names_mark(const struct compiler *compiler)
 {
-    struct marking *marking = context;
+    const struct sql_table *table = compiler->write->table;
+    const struct sql_node *list = list_of(compiler->statement);
+    bool *given = compiler->write->given;
     char name[SQL_NAME_BYTES];
 
-    if (marking->given == NULL) {
-        marking->found |= sql_token_names(token, marking->table->columns[marking->sought].name);
-        return;
+    for (const struct sql_node *at = NULL; (at = name_next(list, at)) != NULL;) {
+        const int column = sql_token_name(at->name, name) ? sql_column_find(table, name) : -1;
+
+        if (column < 0)
+            continue;
+        if (is_key_name(table, column))
+            for (uint32_t i = 0; i < table->column_count; i++)
+                given[i] &= !is_key_name(table, (int)i);
+        given[column] = true;
     }
-    int column = sql_token_name(token, name) ? sql_column_find(marking->table, name) : -1;
-    if (column < 0)
-        return;
-    if (is_key_name(marking->table, column))
-        for (uint32_t i = 0; i < marking->table->column_count; i++)
-            marking->given[i] &= !is_key_name(marking->table, (int)i);
-    marking->given[column] = true;
+}
+
+/* Is it an INSERT that has rows, but no list of columns? */
+static bool
+lists_by_default(const struct sql_node *statement)
+{
+    return statement->kind == TREE_INSERT && sql_node_child(statement, TREE_NAMES) == NULL &&
+           sql_node_child(statement, TREE_QUERY) != NULL;
 }
 
 static bool
@@ -159,38 +78,79 @@ is_listed_by_default(const struct sql_column *column)
 }
 
 bool
-sql_head_names(const struct sql_head *head, const struct sql_table *table, int column)
+sql_write_names(const struct sql_node *statement, const struct sql_table *table, int column)
 {
-    struct marking marking = {.table = table, .sought = column};
-
-    if (head->verb == SQL_UPDATE)
-        (void)set_visit(sql_keyword_find(head->rest, "SET"), name_mark, &marking);
-    else if (head->rest.text[0] == '(')
-        names_visit(head->rest, name_mark, &marking);
-    else
-        return !sql_token_is(head->rest, "DEFAULT") &&
-               is_listed_by_default(&table->columns[column]);
-    return marking.found;
+    if (lists_by_default(statement))
+        return is_listed_by_default(&table->columns[column]);
+    for (const struct sql_node *at = NULL; (at = name_next(list_of(statement), at)) != NULL;)
+        if (sql_token_names(at->name, table->columns[column].name))
+            return true;
+    return false;
 }
 
-bool
-sql_head_is_single(const struct sql_head *head)
-{
-    struct sql_token at = head->rest.text[0] == '(' ? sql_token_skip(head->rest) : head->rest;
-    struct sql_token after = sql_token_skip(sql_token_after(at));
+/* ---- what a clause may do; for a clause that is NULL, these return false --------------------- */
 
-    return (sql_token_is(at, "DEFAULT") || sql_token_is(at, "VALUES")) &&
-           (after.kind == SQL_END || after.text[0] == ';' || is_upsert(after) ||
-            sql_token_is(after, "RETURNING"));
+static bool
+has_subquery(const struct sql_node *clause)
+{
+    return clause != NULL &&
+           (sql_node_has(clause, TREE_QUERY) || sql_node_has(clause, TREE_SOURCE));
 }
 
-/* ---- the parts ------------------------------------------------------------------------------- */
+/* Does it call last_insert_rowid() or total_changes(), which each written row changes? */
+static bool
+counts_rows(const struct sql_node *clause)
+{
+    static const char *const counters[] = {"last_insert_rowid", "total_changes", NULL};
 
-struct source {
-    struct sql_write *write;
-    const char *text;
-    struct sql_head head;
-};
+    if (clause == NULL)
+        return false;
+    SQL_EACH_NODE (call, clause, TREE_BIT(TREE_CALL))
+        if (sql_node_calls(call, counters))
+            return true;
+    return false;
+}
+
+/* Might it read this table, or with NULL any of kiln's?  A view or a function such as kiln_each
+ * may read any, and so may a temporary view. */
+static bool
+may_read(const kiln_sql *sql, const struct sql_node *clause, const struct sql_table *table)
+{
+    char name[SQL_NAME_BYTES];
+
+    if (clause == NULL)
+        return false;
+    SQL_EACH_NODE (source, clause, TREE_BIT(TREE_SOURCE)) {
+        if (!sql_token_name(source->name, name))
+            continue;
+        if (sql->has_native_names || sqlite3_strnicmp(name, "kiln_", 5) == 0)
+            return true;
+        if (sql_object_find(sql, SQL_VIEW, name) != NULL)
+            return true;
+        if (table != NULL ? sqlite3_stricmp(name, table->name) == 0
+                          : sql_table_find(sql, name) != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Does it name a JSON function, or use the operator ->? */
+static bool
+has_json(const struct sql_node *clause)
+{
+    const uint64_t kinds = TREE_BIT(TREE_CALL) | TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_INFIX);
+    char name[SQL_NAME_BYTES];
+
+    if (clause == NULL)
+        return false;
+    SQL_EACH_NODE (at, clause, kinds)
+        if (sql_token_name(at->name, name) ? sql_contains(name, "json")
+                                           : sql_token_is(at->name, "->"))
+            return true;
+    return false;
+}
+
+/* ---- upserts and RETURNING ------------------------------------------------------------------- */
 
 kiln_status
 sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out)
@@ -204,30 +164,19 @@ sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_ou
 }
 
 kiln_status
-sql_part_begin(const struct sql_write *write, const char *text, const struct sql_head *head,
-               sqlite3_str *part)
+sql_part_begin(const struct sql_write *write, const struct sql_node *statement, sqlite3_str *part)
 {
-    sql_span_append(part, (struct sql_span){text, head->start});
+    const struct sql_node *with = sql_node_child(statement, TREE_WITH);
+
+    if (with != NULL)
+        sqlite3_str_appendf(part, "%.*s ", SQL_SPAN(with->span));
     return sql_one_row_register(write->table);
 }
 
-kiln_status
-sql_syntax_fail(kiln_sql *sql, struct sql_token at)
+static void
+span_drop(struct compiler *compiler, struct sql_span span)
 {
-    if (at.kind == SQL_END)
-        return sql_fail(sql, KILN_INVALID, "incomplete input");
-    return sql_fail(sql, KILN_INVALID, "near \"%.*s\": syntax error", (int)at.size, at.text);
-}
-
-static bool
-has_subquery(struct sql_span span)
-{
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at))
-        if (sql_token_is(at, "SELECT") ||
-            (sql_token_is(at, "IN") && sql_token_after(at).text[0] != '('))
-            return true;
-    return false;
+    sql_edit_replace(&compiler->edits, span, sqlite3_mprintf(" "));
 }
 
 static kiln_status
@@ -243,137 +192,89 @@ upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
     return rc;
 }
 
-/* Is the list at `at` only a name of the rowid, which no column has taken? */
+/* Is the target only a name of the rowid, which no column has taken? */
 static bool
-lists_rowid(const struct sql_table *table, struct sql_token at)
+lists_rowid(const struct sql_table *table, const struct sql_node *target)
 {
-    struct sql_token name = sql_token_after(at);
-    char own[SQL_NAME_BYTES];
+    const struct sql_node *value = target->first->first;
+    char name[SQL_NAME_BYTES];
 
-    if (sql_token_after(name).text[0] == '.')
-        name = sql_token_after(sql_token_after(name));
-    if (!sql_table_has_rowid_named(table, name) || !sql_token_name(name, own) ||
-        sql_token_after(name).text[0] != ')')
+    if (target->count != 1 || value->kind != TREE_COLUMN)
         return false;
-    int column = sql_column_find(table, own);
+    if (!sql_table_has_rowid_named(table, value->name) || !sql_token_name(value->name, name))
+        return false;
+    int column = sql_column_find(table, name);
     return column < 0 || table->columns[column].alias;
 }
 
-/* The key that the list at `at` names; SQL_TARGET_ANY if there is none. */
+/* The key that an upsert names; SQL_TARGET_ANY if there is none. */
 static int
-upsert_target(const struct sql_table *table, struct sql_token at, const char *end)
+upsert_target(const struct sql_table *table, const struct sql_node *target)
 {
     const struct sql_rules *rules = table->rules;
-    bool rowid = lists_rowid(table, at);
+    bool rowid = lists_rowid(table, target);
 
     if (rowid && (table->key_column < 0 || !table->exact_rowid))
         return SQL_TARGET_ROWID;
     for (uint32_t i = 0; i < rules->unique_count; i++)
         if (rowid ? rules->uniques[i].primary
-                  : sql_unique_matches(table, &rules->uniques[i], at, end))
+                  : sql_unique_matches(table, &rules->uniques[i], target))
             return (int)i;
     return SQL_TARGET_ANY;
 }
 
-/* `at_inout` moves from ON to the end of the clause.  SQLite compiles a clause without a target
- * once for each constraint, and each copy runs its own subqueries.  So if it has a subquery, one
- * copy for each unique key follows it in write->upserts. */
+/* SQLite compiles a clause without a target once for each constraint, and each copy runs its own
+ * subqueries.  So if it has a subquery, one copy for each unique key follows it in write->upserts. */
 static kiln_status
-upsert_compile(const struct source *source, struct sql_token *at_inout)
+upsert_compile(struct compiler *compiler, const struct sql_node *clause)
 {
-    struct sql_write *write = source->write;
-    const struct sql_rules *rules = write->table->rules;
-    struct sql_token target = sql_token_after(sql_token_after(*at_inout));
-    struct sql_token action = sql_keyword_find(target, "DO"), verb = sql_token_after(action);
-    struct sql_token next = sql_token_after(verb), end = tail_find(verb);
-    kiln_sql *sql = write->sql;
+    const struct sql_node *target = sql_node_child(clause, TREE_ORDER);
+    const struct sql_node *set = sql_node_child(clause, TREE_SET);
+    struct sql_write *write = compiler->write;
     struct sql_assignment *upsert;
     kiln_status rc;
 
     if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target == SQL_TARGET_ANY)
-        return sql_syntax_fail(sql, *at_inout);
-    *at_inout = end;
+        return sql_syntax_fail(write->sql, sql_token_at(clause->span.text));
+    span_drop(compiler, clause->span);
     SQL_TRY(upsert_add(write, &upsert));
-    if (target.text[0] == '(') {
-        if (sql_token_skip(target).text != action.text &&
-            !sql_token_is(sql_token_skip(target), "WHERE"))
-            return sql_syntax_fail(sql, sql_token_skip(target));
-        upsert->target = upsert_target(write->table, target, action.text);
+    if (target != NULL) {
+        upsert->target = upsert_target(write->table, target);
         if (upsert->target == SQL_TARGET_ANY)
             return sql_fail(
-                sql, KILN_INVALID,
+                write->sql, KILN_INVALID,
                 "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint");
     }
-    if (sql_token_is(verb, "NOTHING"))
-        return next.text == end.text ? KILN_OK : sql_syntax_fail(sql, next);
-    if (!sql_token_is(verb, "UPDATE") || !sql_token_is(next, "SET"))
-        return sql_syntax_fail(sql, verb);
-    struct sql_token after = set_visit(next, NULL, NULL);
-    struct sql_span where = {after.text != end.text ? after.text + after.size : NULL, end.text};
-    if (where.text != NULL && !sql_token_is(after, "WHERE"))
-        return sql_syntax_fail(sql, after);
-    struct sql_span set = {next.text, after.text};
-    bool copies =
-        upsert->target == SQL_TARGET_ANY && has_subquery((struct sql_span){next.text, end.text});
-    SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
-    for (uint32_t i = 0; copies && i < rules->unique_count; i++) {
+    if (set == NULL)
+        goto out;
+    SQL_TRY(sql_assignment_compile(write, set, upsert));
+    if (target != NULL || !has_subquery(clause))
+        goto out;
+    for (uint32_t i = 0; i < write->table->rules->unique_count; i++) {
         SQL_TRY(upsert_add(write, &upsert));
-        SQL_TRY(sql_assignment_compile(write, source->text, &source->head, set, where, upsert));
+        SQL_TRY(sql_assignment_compile(write, set, upsert));
     }
 out:
     return rc;
 }
 
-bool
-sql_may_read(const struct sql_table *table, struct sql_span span)
-{
-    char name[SQL_NAME_BYTES];
-
-    for (struct sql_token at = sql_token_at(span.text); at.text < span.end;
-         at = sql_token_after(at))
-        if (sql_token_name(at, name) && sql_token_after(at).text[0] != '.' &&
-            (sqlite3_stricmp(name, table->name) == 0 ||
-             sql_object_find(table->sql, SQL_VIEW, name) != NULL))
-            return true;
-    return false;
-}
-
-/* A temporary view may read the table too. */
-static bool
-may_read_target(const struct sql_write *write, struct sql_span span)
-{
-    return sql_may_read(write->table, span) || write->sql->has_native_names;
-}
-
-/* Might the span call a JSON function, or use the operator ->? */
-static bool
-has_json(struct sql_span span)
-{
-    const char *call = strcasestr(span.text, "json"), *arrow = strstr(span.text, "->");
-
-    return (call != NULL && call < span.end) || (arrow != NULL && arrow < span.end);
-}
-
 /* Since SQLite 3.46, a subquery on the statement's own table is evaluated for each row. */
 static kiln_status
-returning_compile(const struct source *source, struct sql_span list)
+returning_compile(struct compiler *compiler)
 {
-    struct sql_write *write = source->write;
+    const struct sql_node *results = compiler->returning;
+    struct sql_write *write = compiler->write;
     sqlite3_str *text = sqlite3_str_new(NULL);
     char row[SQL_ROW_NAME_BYTES], *query;
-    kiln_status rc;
+    kiln_status rc = sql_part_begin(write, compiler->statement, text);
 
-    SQL_TRY(sql_part_begin(write, source->text, &source->head, text));
-    sqlite3_str_appendall(text, "SELECT ");
-    sql_span_append(text, list);
-    sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
-                        write->table->name);
-    write->returning_counts =
-        sql_mentions(list.text, "last_insert_rowid") || sql_mentions(list.text, "total_changes");
-    write->returning_reads = has_subquery(list);
-    write->returning_restarts = write->returning_reads && sqlite3_libversion_number() >= 3046000 &&
-                                may_read_target(write, list);
-out:
+    span_drop(compiler, (struct sql_span){results->name.text, results->span.end});
+    sqlite3_str_appendf(text, "SELECT %.*s FROM %s AS \"%w\"", SQL_SPAN(results->span),
+                        sql_row_name(write->table, row), write->table->name);
+    write->returning_counts = counts_rows(results);
+    write->returning_reads = has_subquery(results);
+    write->returning_restarts =
+        sqlite3_libversion_number() >= 3046000 && may_read(write->sql, results, write->table);
     rc = sql_text_finish(write->sql, text, rc, &query);
     if (rc == KILN_OK)
         rc = sql_one_row_prepare(write->sql, query, &write->returning);
@@ -381,196 +282,179 @@ out:
     return rc;
 }
 
-/*
- * SQLite computes the values of all rows first.  On a native table it does so row by row, and then
- * sees the changes so far.  If a subquery could see them, the SET is left out of the main
- * statement, and *rest_inout moves past it.
- */
-static kiln_status
-update_compile(const struct source *source, sqlite3_str *text, const char **rest_inout)
-{
-    struct sql_write *write = source->write;
-    const struct sql_rules *rules = write->table->rules;
-    struct sql_token first = sql_keyword_find(source->head.rest, "SET");
-    struct sql_token end = set_visit(
-        first, name_mark, &(struct marking){.table = write->table, .given = write->given});
-    struct sql_span set = {first.text, end.text};
-    bool cascades = sql_enforces_references(write->sql) || rules->triggers != NULL ||
-                    write->conflict == SQLITE_REPLACE || rules->has_actions;
+/* ---- the main statement ---------------------------------------------------------------------- */
 
-    write->joins = sql_token_is(end, "FROM");
-    if (write->joins || first.kind == SQL_END)
-        return KILN_OK;
-    write->again_always =
-        has_subquery(set) &&
-        (cascades || may_read_target(write, set) ||
-         may_read_target(write, (struct sql_span){source->text, source->head.start}));
-    /* SQLite passes the values through a temporary table, where JSON becomes a text. */
-    struct sql_token tail = tail_find(end);
-    write->again_always |=
-        has_json(set) && (rules->has_json || strcasestr(tail.text, "json") != NULL);
-    if (write->again_always) {
-        sqlite3_str_appendf(text, "%.*sSET \"%w\" = NULL ", (int)(first.text - *rest_inout),
-                            *rest_inout, write->table->columns[0].name);
-        *rest_inout = end.text;
-    }
-    if (!write->again_always && !cascades)
-        return KILN_OK;
-    return sql_assignment_compile(write, source->text, &source->head, set, (struct sql_span){0},
-                                  &write->again);
+/* An assignment that only makes SQLite find the rows. */
+static char *
+idle_set(const struct sql_table *table)
+{
+    return sqlite3_mprintf(" SET \"%w\" = NULL ", table->columns[0].name);
 }
 
-/* Appends the text up to the rows.  A table with generated columns needs a list of the others. */
+/*
+ * SQLite computes the values of all rows first.  On a native table it does so row by row, and then
+ * sees the changes so far.  If a subquery could see them, the SET is left out of the main statement.
+ */
 static kiln_status
-insert_begin(const struct source *source, sqlite3_str *text)
+update_compile(struct compiler *compiler)
 {
-    struct sql_write *write = source->write;
-    const struct sql_table *table = write->table;
-    struct sql_token at = source->head.rest;
+    struct sql_write *write = compiler->write;
+    const struct sql_rules *rules = write->table->rules;
+    const struct sql_node *set = compiler->target->next;
+    const bool cascades = sql_enforces_references(write->sql) || rules->triggers != NULL ||
+                          write->conflict == SQLITE_REPLACE || rules->has_actions;
+
+    names_mark(compiler);
+    write->joins = sql_node_child(compiler->statement, TREE_FROM) != NULL;
+    if (write->joins)
+        return KILN_OK;
+    const bool reads_itself = may_read(write->sql, set, write->table) ||
+                              may_read(write->sql, compiler->with, write->table);
+
+    write->again_always = has_subquery(set) && (cascades || reads_itself);
+    /* SQLite passes the values through a temporary table, where JSON becomes a text. */
+    write->again_always |= has_json(set) && (rules->has_json || has_json(compiler->returning));
+    if (write->again_always)
+        sql_edit_replace(&compiler->edits, set->span, idle_set(write->table));
+    if (!write->again_always && !cascades)
+        return KILN_OK;
+    return sql_assignment_compile(write, set, &write->again);
+}
+
+/* A table with generated columns needs a list of the others. */
+static void
+default_list_add(struct compiler *compiler)
+{
+    const struct sql_table *table = compiler->write->table;
     const char *separator = "(";
 
-    SQL_REQUIRE(write->sql, at.text != NULL);
-    if (at.text[0] == '(') {
-        names_visit(at, name_mark, &(struct marking){.table = table, .given = write->given});
-    } else if (!sql_token_is(at, "DEFAULT")) {
-        for (uint32_t i = 0; i < table->column_count; i++) {
-            write->given[i] = is_listed_by_default(&table->columns[i]);
-            if (write->given[i] && table->rules->computed_count > 0) {
-                sqlite3_str_appendf(text, "%s\"%w\"", separator, table->columns[i].name);
-                separator = ", ";
-            }
-        }
-        sqlite3_str_appendall(text, separator[0] == ',' ? ") " : "");
+    for (uint32_t i = 0; i < table->column_count; i++)
+        compiler->write->given[i] = is_listed_by_default(&table->columns[i]);
+    if (table->rules->computed_count == 0)
+        return;
+    sqlite3_str *list = sqlite3_str_new(NULL);
+
+    for (uint32_t i = 0; i < table->column_count; i++) {
+        if (!compiler->write->given[i])
+            continue;
+        sqlite3_str_appendf(list, "%s\"%w\"", separator, table->columns[i].name);
+        separator = ", ";
     }
-    write->single = sql_head_is_single(&source->head);
-    write->copies_rows = !write->single && (table->rules->has_insert_trigger ||
-                                            sql_keyword_find(at, "RETURNING").kind != SQL_END);
-    return KILN_OK;
+    sqlite3_str_appendall(list, ") ");
+    sql_edit_append(&compiler->edits, compiler->target->span.end, sqlite3_str_finish(list));
+}
+
+/* `rows` is the query of an INSERT, or NULL for DEFAULT VALUES. */
+static bool
+is_one_row(const struct sql_node *rows)
+{
+    if (rows == NULL)
+        return true;
+    return rows->first->kind == TREE_VALUES && rows->first->first->span.end == rows->span.end;
 }
 
 /* If the table has triggers or the statement has a RETURNING, SQLite computes all rows of an INSERT
- * before it stores the first.  Can the rows in this span tell the difference? */
+ * before it stores the first.  Can this clause tell the difference? */
 static bool
-rows_need_copy(const struct source *source, struct sql_span rows)
+needs_copy(const struct sql_write *write, const struct sql_node *clause)
 {
-    const struct sql_write *write = source->write;
-    bool has_triggers = write->table->rules->has_insert_trigger;
-
-    if (!write->copies_rows)
-        return false;
-    for (struct sql_token at = sql_token_at(source->text); at.text < rows.end;
-         at = sql_token_after(at)) {
-        char name[SQL_NAME_BYTES];
-        if (at.text == source->head.table.text || at.text[0] == '\'' || !sql_token_name(at, name))
-            continue;
-        if (sqlite3_stricmp(name, "last_insert_rowid") == 0 ||
-            sqlite3_stricmp(name, "total_changes") == 0 ||
-            (has_triggers && (sql_table_find(write->sql, name) != NULL ||
-                              sql_object_find(write->sql, SQL_VIEW, name) != NULL)))
-            return true;
-    }
-    return write->sql->has_native_names && has_triggers;
+    return counts_rows(clause) ||
+           (write->table->rules->has_insert_trigger && may_read(write->sql, clause, NULL));
 }
 
-/* `span` is from the list of columns, if there is one, to the end of the rows. */
-static void
-rows_append(const struct source *source, struct sql_span span, sqlite3_str *text)
+static kiln_status
+insert_compile(struct compiler *compiler)
 {
-    struct sql_token first = sql_token_at(span.text);
-    struct sql_span rows = {first.text[0] == '(' ? sql_token_skip(first).text : span.text,
-                            span.end};
+    const struct sql_node *rows = sql_node_child(compiler->statement, TREE_QUERY);
+    struct sql_write *write = compiler->write;
+    kiln_status rc = KILN_OK;
 
-    if (!rows_need_copy(source, rows)) {
-        sqlite3_str_append(text, span.text, (int)(span.end - span.text));
-        return;
+    if (lists_by_default(compiler->statement))
+        default_list_add(compiler);
+    names_mark(compiler);
+    write->single = is_one_row(rows);
+    write->copies_rows =
+        !write->single && (write->table->rules->has_insert_trigger || compiler->returning != NULL);
+    if (write->copies_rows && (needs_copy(write, rows) || needs_copy(write, compiler->with))) {
+        /* Not sql_edit_enclose, which would give the last result an alias. */
+        sql_edit_replace(&compiler->edits, (struct sql_span){rows->span.text, rows->span.text},
+                         sqlite3_mprintf(" " SQL_COPY_BEGIN));
+        sql_edit_replace(&compiler->edits, (struct sql_span){rows->span.end, rows->span.end},
+                         sqlite3_mprintf(SQL_COPY_END));
     }
-    sqlite3_str_appendf(text, "%.*s " SQL_COPY_BEGIN, (int)(rows.text - span.text), span.text);
-    sql_span_append(text, rows);
-    sqlite3_str_appendall(text, SQL_COPY_END);
+    SQL_EACH_CHILD (clause, compiler->statement)
+        if (clause->kind == TREE_UPSERT)
+            SQL_TRY(upsert_compile(compiler, clause));
+out:
+    return rc;
 }
 
 /*
  * SQLite deletes from a virtual table in the order of the rowids, but from a native table WITHOUT
  * ROWID in that of its key.  If the order can be seen, an UPDATE finds the rows instead, because
- * that keeps the order of the scan.  *rest_inout moves to the WHERE.
+ * that keeps the order of the scan.
  */
-static bool
-delete_begin(const struct source *source, sqlite3_str *text, const char **rest_inout)
+static void
+delete_compile(struct compiler *compiler)
 {
-    struct sql_write *write = source->write;
-    const struct sql_head *head = &source->head;
-    const char *name = head->schema.size > 0 ? head->schema.text : head->table.text;
-    struct sql_token rest = head->rest;
+    struct sql_write *write = compiler->write;
+    const struct sql_node *target = compiler->target;
+    const bool order_shows = write->table->rules->triggers != NULL ||
+                             sql_enforces_references(write->sql) || compiler->returning != NULL;
 
-    write->finds_by_update =
-        write->verb == SQL_DELETE && write->table->without_rowid &&
-        sql_token_is(sql_token_after(sql_token_at(head->start)), "FROM") &&
-        (write->table->rules->triggers != NULL || sql_enforces_references(write->sql) ||
-         tail_find(rest).kind != SQL_END);
-    if (!write->finds_by_update)
-        return false;
-    while (rest.kind != SQL_END && !sql_token_is(rest, "WHERE") &&
-           !sql_token_is(rest, "RETURNING") && !is_order_or_limit(rest))
-        rest = sql_token_after(rest);
-    sqlite3_str_appendf(text, "%.*s UPDATE ", (int)(head->start - source->text), source->text);
-    sql_span_append(text, (struct sql_span){name, rest.text});
-    sqlite3_str_appendf(text, "SET \"%w\" = NULL ", write->table->columns[0].name);
-    *rest_inout = rest.text;
-    return true;
+    write->finds_by_update = write->table->without_rowid && order_shows;
+    if (write->finds_by_update) {
+        sql_edit_replace(&compiler->edits,
+                         (struct sql_span){compiler->statement->name.text, target->span.text},
+                         sqlite3_mprintf(" UPDATE "));
+        sql_edit_replace(&compiler->edits, (struct sql_span){target->span.end, target->span.end},
+                         idle_set(write->table));
+    }
+    write->clears = target->next == NULL && sql_node_child(target, TREE_INDEXED) == NULL;
+    if (write->clears)
+        sql_edit_replace(&compiler->edits, (struct sql_span){target->span.end, target->span.end},
+                         sqlite3_mprintf(" WHERE " SQL_CLEAR_FUNCTION "()"));
 }
 
+/* *main_out is NULL if the main statement is the tree's text. */
 static kiln_status
-parts_compile(const struct source *source, sqlite3_str *text)
+parts_compile(struct sql_write *write, const struct sql_tree *tree, char **main_out)
 {
-    struct sql_write *write = source->write;
-    const char *rest = source->head.rest.text;
-    struct sql_token at = tail_find(source->head.rest);
+    const struct sql_node *statement = tree->root->first;
+    struct compiler compiler = {.write = write,
+                                .statement = statement,
+                                .target = sql_node_child(statement, TREE_SOURCE),
+                                .with = sql_node_child(statement, TREE_WITH),
+                                .returning = sql_node_child(statement, TREE_RESULTS)};
     kiln_status rc;
 
-    if (!write->sql->owns_sqlite) /* a direct write would not pass xBegin */
-        return sql_fail(write->sql, KILN_READONLY, SQL_ONLY_READS);
     SQL_TRY(sql_rules_load(write->table));
     write->given = sql_alloc(write->table->column_count * sizeof(bool));
     if (write->given == NULL)
-        return sql_no_memory(write->sql);
-    if (!delete_begin(source, text, &rest))
-        sqlite3_str_append(text, source->text, (int)(rest - source->text));
-    write->clears = write->verb == SQL_DELETE && source->head.rest.kind == SQL_END;
-    if (write->clears) /* the text may end inside a comment */
-        sqlite3_str_appendall(text, " /**/\n WHERE " SQL_CLEAR_FUNCTION "()");
+        SQL_TRY(sql_no_memory(write->sql));
     if (write->verb == SQL_INSERT)
-        SQL_TRY(insert_begin(source, text));
+        SQL_TRY(insert_compile(&compiler));
     else if (write->verb == SQL_UPDATE)
-        SQL_TRY(update_compile(source, text, &rest));
-    if (write->verb == SQL_INSERT)
-        rows_append(source, (struct sql_span){rest, at.text}, text);
+        SQL_TRY(update_compile(&compiler));
     else
-        sqlite3_str_append(text, rest, (int)(at.text - rest));
-    while (write->verb == SQL_INSERT && is_upsert(at))
-        SQL_TRY(upsert_compile(source, &at));
-    if (sql_token_is(at, "RETURNING")) {
-        const char *list = at.text + at.size;
-        while (at.kind != SQL_END && (write->verb == SQL_INSERT || !is_order_or_limit(at)))
-            at = sql_token_skip(at);
-        SQL_TRY(returning_compile(source, (struct sql_span){list, at.text}));
-    }
-    sqlite3_str_appendall(text, at.text);
+        delete_compile(&compiler);
+    if (compiler.returning != NULL)
+        rc = returning_compile(&compiler);
 out:
-    return rc;
+    return sql_edits_finish(write->sql, &compiler.edits, tree, rc, main_out);
 }
 
 /* ---- the statement --------------------------------------------------------------------------- */
 
 static kiln_status
-target_find(struct source *source)
+target_find(struct sql_write *write, const struct sql_node *target)
 {
-    struct sql_write *write = source->write;
     kiln_sql *sql = write->sql;
     char name[SQL_NAME_BYTES];
 
-    if (!sql_token_name(source->head.table, name) ||
-        (source->head.schema.size > 0 ? !sql_token_names(source->head.schema, "main")
-                                      : sql_name_is_native(sql, name)))
+    if (!sql_token_name(target->name, name) ||
+        (target->qualifier.size > 0 ? !sql_token_names(target->qualifier, "main")
+                                    : sql_name_is_native(sql, name)))
         return KILN_OK;
     write->to_view = sql_object_find(sql, SQL_VIEW, name) != NULL;
     write->table = sql_table_find(sql, name);
@@ -582,20 +466,56 @@ target_find(struct source *source)
 
 /* Each part has only some of the parameters, so all get their numbers first. */
 static kiln_status
-source_number(struct source *source, char **numbered_out)
+parameters_number(struct sql_write *write, struct sql_tree **tree_inout)
 {
-    struct sql_write *write = source->write;
+    const struct sql_node *statement = (*tree_inout)->root->first;
+    char *numbered;
 
-    write->is_split = write->verb == SQL_UPDATE || tail_find(source->head.rest).kind != SQL_END;
-    if (!write->is_split)
+    write->is_split = write->verb == SQL_UPDATE || sql_node_has(statement, TREE_UPSERT) ||
+                      sql_node_child(statement, TREE_RESULTS) != NULL;
+    if (!write->is_split || !sql_node_has(statement, TREE_PARAMETER))
         return KILN_OK;
     sqlite3_str *copy = sqlite3_str_new(NULL);
-    kiln_status rc = sql_parameters_number(source->text, copy, &write->parameter_count);
-    rc = sql_text_finish(write->sql, copy, rc, numbered_out);
-    if (rc == KILN_OK) {
-        source->text = *numbered_out;
-        (void)sql_head_read(source->text, &source->head);
-    }
+    kiln_status rc = sql_parameters_number(write->text, copy, &write->parameter_count);
+
+    SQL_TRY(sql_text_finish(write->sql, copy, rc, &numbered));
+    sql_tree_release(*tree_inout);
+    rc = sql_tree_take(write->sql, numbered, tree_inout);
+out:
+    sqlite3_free(numbered);
+    return rc;
+}
+
+/* SQLite has the better message, if it finds the error too. */
+static kiln_status
+stray_report(kiln_sql *sql, const struct sql_tree *tree)
+{
+    sqlite3_stmt *statement = NULL;
+    const kiln_status rc = sql_prepare(sql, tree->text, &statement);
+
+    sqlite3_finalize(statement);
+    return rc != KILN_OK ? rc : sql_syntax_fail(sql, tree->stray);
+}
+
+static kiln_status
+table_write_compile(struct sql_write *write, struct sql_tree **tree_inout)
+{
+    kiln_sql *sql = write->sql;
+    char *main = NULL;
+    kiln_status rc;
+
+    if (!sql->owns_sqlite) /* a direct write would not pass xBegin */
+        return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
+    if (!(*tree_inout)->is_whole)
+        return stray_report(sql, *tree_inout);
+    SQL_TRY(parameters_number(write, tree_inout));
+    SQL_TRY(parts_compile(write, *tree_inout, &main));
+    SQL_TRY(sql_prepare(sql, main != NULL ? main : (*tree_inout)->text, &write->main));
+    if (!write->is_split)
+        write->parameter_count = (uint32_t)sqlite3_bind_parameter_count(write->main);
+    sql_direct_write_match(write, *tree_inout);
+out:
+    sqlite3_free(main);
     return rc;
 }
 
@@ -603,9 +523,8 @@ kiln_status
 sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
 {
     struct sql_write *write = sql_alloc(sizeof(*write));
-    struct source source = {.write = write, .text = text};
-    char *main = NULL, *numbered = NULL;
     const bool did_add = sql->may_add_types;
+    struct sql_tree *tree = NULL;
     kiln_status rc;
 
     if (write == NULL)
@@ -613,30 +532,28 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     sql->may_add_types = true;
     write->sql = sql;
     write->generation = sql->generation;
+    SQL_TRY(sql_tree_take(sql, text, &tree));
     SQL_TRY(sql_writing_begin(sql));
-    write->writes = sql_head_read(text, &source.head);
-    write->verb = source.head.verb;
-    write->conflict = source.head.conflict;
-    if (write->writes)
-        SQL_TRY(target_find(&source));
-    if (write->writes && write->table != NULL) {
-        SQL_TRY(sql_copy(sql, text, &write->text));
-        SQL_TRY(source_number(&source, &numbered));
-        sqlite3_str *copy = sqlite3_str_new(NULL);
-        rc = parts_compile(&source, copy);
-        SQL_TRY(sql_text_finish(sql, copy, rc, &main));
+    const struct sql_node *statement = tree->root->first;
+
+    write->writes = sql_node_writes(statement);
+    if (write->writes) {
+        write->verb = sql_node_verb(statement);
+        write->conflict = statement->op;
+        SQL_TRY(target_find(write, sql_node_child(statement, TREE_SOURCE)));
     }
-    SQL_TRY(sql_prepare(sql, main != NULL ? main : text, &write->main));
-    if (!write->is_split)
+    if (write->table != NULL) {
+        SQL_TRY(sql_copy(sql, text, &write->text));
+        SQL_TRY(table_write_compile(write, &tree));
+    } else {
+        SQL_TRY(sql_prepare(sql, text, &write->main));
         write->parameter_count = (uint32_t)sqlite3_bind_parameter_count(write->main);
-    if (write->writes && write->table != NULL)
-        sql_direct_write_match(write, source.text);
+    }
     *write_out = write;
     write = NULL;
 out:
     sql->may_add_types = did_add;
-    sqlite3_free(main);
-    sqlite3_free(numbered);
+    sql_tree_release(tree);
     sql_write_free(write);
     return rc;
 }

@@ -231,10 +231,8 @@ names_key(const struct sql_table *table, struct sql_span expression)
 static bool
 checks_read_key(const struct sql_table *table)
 {
-    struct sql_check check = {0};
-
-    while (table->declaration != NULL && sql_check_next(table->declaration, &check))
-        if (names_key(table, check.expression))
+    for (const struct sql_check *check = sql_first_check(table); check != NULL; check = check->next)
+        if (names_key(table, sql_span_of(check->expression)))
             return true;
     return false;
 }

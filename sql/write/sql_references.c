@@ -25,18 +25,6 @@ sql_references_free(struct sql_rules *rules)
     sqlite3_free((void *)rules->children);
 }
 
-static enum sql_action
-action_of(const char *name)
-{
-    static const char *const names[] = {"NO ACTION", "RESTRICT", "SET NULL", "SET DEFAULT",
-                                        "CASCADE"};
-    enum sql_action action = SQL_CASCADE;
-
-    while (action > SQL_NO_ACTION && sqlite3_stricmp(name, names[action]) != 0)
-        action--;
-    return action;
-}
-
 int
 sql_parent_column(const struct sql_table *parent, const char *name, uint32_t part)
 {
@@ -80,10 +68,9 @@ reference_set(struct sql_reference *reference, const struct sql_foreign_key *key
     if (key->count > KILN_INDEX_PARTS_MAX)
         return sql_fail(sql, KILN_TOOBIG, "a foreign key can have at most %d columns",
                         KILN_INDEX_PARTS_MAX);
-    reference->deferred =
-        sql_reference_is_deferred(reference->child->declaration, reference->number);
-    reference->actions[SQL_UPDATE] = action_of(key->on_update);
-    reference->actions[SQL_DELETE] = action_of(key->on_delete);
+    reference->deferred = key->is_deferred;
+    reference->actions[SQL_UPDATE] = key->on_update;
+    reference->actions[SQL_DELETE] = key->on_delete;
     sqlite3_snprintf(SQL_NAME_BYTES, reference->parent_name, "%s", key->parent);
     reference->parent = sql_table_find(sql, reference->parent_name);
     if (reference->parent != NULL)

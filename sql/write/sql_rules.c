@@ -80,6 +80,7 @@ sql_writing_free(kiln_sql *sql)
 
     if (writing == NULL)
         return;
+    sql_temp_triggers_forget(sql);
     while (writing->record_count > 0)
         kiln_record_free(writing->records[--writing->record_count]);
     for (size_t i = 0; i < 2; i++) {
@@ -110,7 +111,6 @@ unique_add(void *context, const kiln_index_info *index)
     struct sql_rules *rules = context;
     const struct sql_table *table = rules->table;
     struct sql_unique unique = {.index = index->index,
-                                .text = sql_index_stored(table, index->name),
                                 .primary = sql_index_constraint(table, index) == 'p',
                                 .count = index->part_count};
 
@@ -123,8 +123,12 @@ unique_add(void *context, const kiln_index_info *index)
             return KILN_OK;
     }
     memcpy(unique.name, index->name, sizeof(unique.name));
-    kiln_status rc = sql_grow(table->sql, (void *)&rules->uniques, sizeof(unique),
-                              rules->unique_count, &rules->unique_capacity);
+    kiln_status rc =
+        sql_index_spans_find(table->sql, sql_index_stored(table, index->name), &unique.written);
+
+    if (rc == KILN_OK)
+        rc = sql_grow(table->sql, (void *)&rules->uniques, sizeof(unique), rules->unique_count,
+                      &rules->unique_capacity);
     if (rc != KILN_OK)
         return rc;
     uint32_t at = rules->unique_count > 0 && rules->uniques[0].primary && table->key_column >= 0;
@@ -134,73 +138,78 @@ unique_add(void *context, const kiln_index_info *index)
     return KILN_OK;
 }
 
+static const char *
+part_collation(const struct sql_unique *unique, uint32_t part)
+{
+    return unique->transforms[part] != 0 ? kiln_transform_name(unique->transforms[part]) : "BINARY";
+}
+
 static bool
 key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
-            struct sql_span key)
+            const struct sql_node *value)
 {
-    const struct sql_column *column = &table->columns[unique->columns[part]];
-    struct sql_token collation = sql_key_trim(&key);
-    uint32_t transform = unique->transforms[part];
-    struct sql_span own;
-
-    if (collation.size > 0 &&
-        !sql_token_names(collation, transform != 0 ? kiln_transform_name(transform) : "BINARY"))
-        return false;
-    if (unique->text != NULL)
-        return sql_index_part(unique->text, (int)part, &own) && sql_spans_equal(own, key);
-    struct sql_token name = sql_token_at(key.text);
-    while (sql_token_after(name).text[0] == '.')
-        name = sql_token_after(sql_token_after(name));
-    return sql_token_after(name).text >= key.end && sql_token_names(name, column->name);
+    if (value->kind == TREE_COLLATE) {
+        if (!sql_token_names(value->name, part_collation(unique, part)))
+            return false;
+        value = value->first;
+    }
+    if (unique->written.count > 0)
+        return sql_spans_equal(unique->written.keys[part], value->span);
+    value = sql_node_bare(value);
+    return (value->kind == TREE_COLUMN || value->kind == TREE_STRING) &&
+           sql_token_names(value->name, table->columns[unique->columns[part]].name);
 }
 
 bool
 sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
-                   struct sql_token at, const char *end)
+                   const struct sql_node *target)
 {
-    struct sql_token where = sql_token_skip(at);
-    struct sql_span key, condition;
-    bool partial = unique->text != NULL && sql_index_part(unique->text, -1, &condition);
-    uint32_t count = unique->count - partial, matched = 0, listed = 0;
+    const struct sql_span condition = unique->written.condition;
+    const struct sql_node *where = target->next;
+    const uint32_t count = unique->written.count > 0 ? unique->written.count : unique->count;
+    uint32_t matched = 0;
 
-    for (; sql_list_next(&at, &key); listed++)
-        for (uint32_t part = 0; part < count; part++)
-            matched |= (uint32_t)key_matches(table, unique, part, key) << part;
-    if (listed != count || matched != (UINT32_C(1) << count) - 1)
+    SQL_EACH_CHILD (key, target)
+        for (uint32_t part = 0; part < count && part < unique->count; part++)
+            matched |= (uint32_t)key_matches(table, unique, part, key->first) << part;
+    if (target->count != count || matched != (UINT32_C(1) << count) - 1)
         return false;
-    return !partial ||
-           (sql_token_is(where, "WHERE") &&
-            sql_spans_equal(condition, (struct sql_span){where.text + where.size, end}));
+    if (condition.text == NULL)
+        return true;
+    return where != NULL && where->kind == TREE_WHERE &&
+           sql_spans_equal(condition, where->first->span);
 }
 
 static bool
-constraint_is(const struct sql_table *table, const struct sql_unique *unique,
-              const struct sql_on_conflict *clause)
+serves_constraint(const struct sql_unique *unique, const struct sql_key *key)
 {
-    if (sql_token_is(clause->kind, "PRIMARY") || unique->text != NULL)
-        return unique->primary;
-    if (clause->keys.text[0] == '(')
-        return sql_unique_matches(table, unique, clause->keys, NULL);
-    return unique->count == 1 && unique->columns[0] == (int)clause->item;
+    if (key->origin == 'p' || unique->primary)
+        return key->origin == 'p' && unique->primary;
+    if (unique->written.count > 0 || unique->count != key->count)
+        return false;
+    for (uint32_t i = 0; i < key->count; i++) {
+        const char *collation = key->parts[i].collation;
+
+        if (unique->columns[i] != key->parts[i].column)
+            return false;
+        if (collation != NULL && sqlite3_stricmp(collation, part_collation(unique, i)) != 0)
+            return false;
+    }
+    return true;
 }
 
-/* Sets the ON CONFLICT of the constraints.  SQLite ignores that of a CHECK. */
+/* Gives the unique keys the ON CONFLICT of their constraints. */
 static void
-actions_load(struct sql_rules *rules)
+actions_load(struct sql_rules *rules, const struct sql_definition *definition)
 {
-    struct sql_table *table = rules->table;
-    struct sql_on_conflict clause = {0};
+    for (uint32_t i = 0; i < rules->unique_count; i++) {
+        struct sql_unique *unique = &rules->uniques[i];
 
-    while (sql_on_conflict_next(table->declaration, &clause)) {
-        int action = sql_conflict_of(clause.action);
-        if (sql_token_is(clause.kind, "NULL") && clause.item < table->column_count)
-            table->columns[clause.item].null_action = action;
-        if (!sql_token_is(clause.kind, "PRIMARY") && !sql_token_is(clause.kind, "UNIQUE"))
-            continue;
-        rules->has_actions = true;
-        for (uint32_t i = 0; i < rules->unique_count; i++)
-            if (constraint_is(table, &rules->uniques[i], &clause))
-                rules->uniques[i].action = action;
+        unique->action = unique->primary ? definition->key_action : 0;
+        for (const struct sql_key *key = definition->keys; key != NULL; key = key->next)
+            if (key->action != 0 && serves_constraint(unique, key))
+                unique->action = key->action;
+        rules->has_actions |= unique->action != 0;
     }
 }
 
@@ -259,8 +268,8 @@ select_finish(struct sql_rules *rules, sqlite3_str *text, sqlite3_stmt **stateme
 bool
 sql_check_names(const struct sql_check *check, const char *name)
 {
-    for (struct sql_token at = sql_token_at(check->expression.text);
-         at.text < check->expression.end; at = sql_token_after(at))
+    for (struct sql_token at = sql_token_at(check->expression); at.kind != SQL_END;
+         at = sql_token_after(at))
         if (at.text[0] != '\'' && sql_token_names(at, name) &&
             !sql_token_is(sql_token_after(at), "("))
             return true;
@@ -273,17 +282,17 @@ static kiln_status
 check_load(struct sql_rules *rules, const struct sql_column *only, sqlite3_stmt **statement_out)
 {
     struct sql_table *table = rules->table;
-    struct sql_check check = {0};
+    const struct sql_check *check = sql_first_check(table);
 
-    if (sql_check_count(table->declaration) == 0)
+    if (check == NULL)
         return KILN_OK;
     sqlite3_str *text = sqlite3_str_new(NULL);
     sqlite3_str_appendall(text, only != NULL ? "SELECT CASE WHEN 0 THEN 0" : "SELECT CASE");
-    for (uint32_t i = 0; sql_check_next(table->declaration, &check); i++) {
-        if (only != NULL && !sql_check_names(&check, only->name))
+    for (uint32_t i = 0; check != NULL; i++, check = check->next) {
+        if (only != NULL && !sql_check_names(check, only->name))
             continue;
         sqlite3_str_appendall(text, " WHEN NOT ");
-        expression_append(table, check.expression, text);
+        expression_append(table, sql_span_of(check->expression), text);
         sqlite3_str_appendf(text, " THEN %u", i);
     }
     sqlite3_str_appendall(text, " END");
@@ -410,8 +419,8 @@ sql_rules_load(struct sql_table *table)
     table->references++;
     sql->cursor_count++; /* a compilation must not end the transaction */
     rc = sql_indexes_visit(sql, table, unique_add, rules);
-    if (table->declaration != NULL)
-        actions_load(rules);
+    if (table->definition != NULL)
+        actions_load(rules, table->definition);
     rc = rc == KILN_OK ? check_load(rules, NULL, &rules->check) : rc;
     rc = rc == KILN_OK ? computed_load(rules) : rc;
     rc = rc == KILN_OK ? triggers_load(rules) : rc;
@@ -597,21 +606,15 @@ check_apply(struct sql_row *row, sqlite3_stmt *check)
     kiln_status rc = sql_one_row_step(sql, check, row->record, row->id, row);
     bool holds = rc != KILN_OK || sqlite3_column_type(check, 0) == SQLITE_NULL;
     uint32_t number = holds ? 0 : (uint32_t)sqlite3_column_int(check, 0);
-    char name[SQL_NAME_BYTES];
-    struct sql_check failed = {0};
+    const struct sql_check *failed = sql_first_check(row->table);
 
     sqlite3_reset(check);
     if (holds || sql_ask(sql, "PRAGMA ignore_check_constraints") > 0)
         return rc;
-    for (uint32_t i = 0; i <= number; i++)
-        (void)sql_check_next(row->table->declaration, &failed);
-    struct sql_span expression = failed.expression;
-    if (failed.name.size > 0 && sql_token_name(failed.name, name))
-        expression = (struct sql_span){name, strchr(name, 0)};
-    while (expression.end > expression.text && strchr(" \t\r\n", expression.end[-1]) != NULL)
-        expression.end--;
-    (void)sql_violation(sql, SQLITE_CONSTRAINT_CHECK, 0, "CHECK constraint failed: %.*s",
-                        SQL_SPAN(expression));
+    for (uint32_t i = 0; i < number; i++)
+        failed = failed->next;
+    (void)sql_violation(sql, SQLITE_CONSTRAINT_CHECK, 0, "CHECK constraint failed: %s",
+                        failed->name != NULL ? failed->name : failed->expression);
     return sql_row_violates(row, row->mode);
 }
 

@@ -186,6 +186,8 @@ sql_write_execute(struct sql_write *write)
     bool is_direct = sql_direct_write_applies(write); /* then one row guards itself */
     kiln_status rc = KILN_OK;
 
+    if (!nested)
+        sql_temp_triggers_forget(sql);
     if (!is_direct)
         rc = statement_guard(write);
     else if (!sql->joined || !(sql->writes || sql->external))

@@ -24,22 +24,49 @@ sql_row_names(const struct sql_row *row, int column)
 struct census {
     const struct sql_row *row;
     int column;
-    void (*count)(struct census *census, const struct sql_head *head);
+    void (*count)(struct census *census, const struct sql_node *step);
     uint32_t yes, no;
     struct sql_copy copy; /* of those that count as `no` in keeping_count */
     kiln_status status;
 };
 
-static void
-trigger_count(struct census *census, const char *trigger)
+void
+sql_temp_triggers_forget(kiln_sql *sql)
 {
-    struct sql_head head;
+    struct sql_writing *writing = sql->writing;
 
-    for (struct sql_token at = sql_token_at(trigger); at.kind != SQL_END; at = sql_token_after(at))
-        if ((at.text[0] == ';' || sql_token_is(at, "BEGIN")) &&
-            sql_head_read(at.text + at.size, &head) &&
-            sql_token_names(head.table, census->row->table->name))
-            census->count(census, &head);
+    if (writing == NULL || !writing->has_temp_triggers)
+        return;
+    sql_routines_free(writing->temp_triggers);
+    writing->temp_triggers = NULL;
+    writing->has_temp_triggers = false;
+}
+
+static kiln_status
+triggers_load(kiln_sql *sql)
+{
+    struct sql_writing *writing = sql->writing;
+    sqlite3_stmt *triggers = NULL;
+    kiln_status rc = KILN_OK;
+    int code =
+        sqlite3_prepare_v2(sql->sqlite, "SELECT sql FROM sqlite_temp_master WHERE type = 'trigger'",
+                           -1, &triggers, NULL);
+
+    writing->has_temp_triggers = true;
+    while (triggers != NULL && (code = sqlite3_step(triggers)) == SQLITE_ROW) {
+        struct sql_routine *trigger;
+
+        SQL_TRY(
+            sql_routine_new(sql, NULL, (const char *)sqlite3_column_text(triggers, 0), &trigger));
+        trigger->next = writing->temp_triggers;
+        writing->temp_triggers = trigger;
+    }
+    rc = sql_sqlite(sql, sql->sqlite, code);
+out:
+    sqlite3_finalize(triggers);
+    if (rc != KILN_OK)
+        sql_temp_triggers_forget(sql);
+    return rc;
 }
 
 /* Counts the statements of the temporary triggers that write to the row's table. */
@@ -47,29 +74,28 @@ static kiln_status
 triggers_count(struct census *census)
 {
     kiln_sql *sql = census->row->sql;
-    sqlite3_stmt *triggers = NULL;
+    kiln_status rc = KILN_OK;
 
     if (sql->copies_table) /* the row is one of CREATE TABLE AS */
-        return KILN_OK;
-    int code =
-        sqlite3_prepare_v2(sql->sqlite, "SELECT sql FROM sqlite_temp_master WHERE type = 'trigger'",
-                           -1, &triggers, NULL);
-
-    while (triggers != NULL && (code = sqlite3_step(triggers)) == SQLITE_ROW &&
-           sqlite3_column_text(triggers, 0) != NULL)
-        trigger_count(census, (const char *)sqlite3_column_text(triggers, 0));
-    kiln_status rc = sql_sqlite(sql, sql->sqlite, code);
-    sqlite3_finalize(triggers);
+        return rc;
+    if (!sql->writing->has_temp_triggers)
+        SQL_TRY(triggers_load(sql));
+    for (const struct sql_routine *at = sql->writing->temp_triggers; at != NULL; at = at->next)
+        for (const struct sql_node *step = at->steps; step != NULL; step = step->next)
+            if (sql_node_writes(step) &&
+                sql_token_names(sql_node_child(step, TREE_SOURCE)->name, census->row->table->name))
+                census->count(census, step);
+out:
     return rc;
 }
 
 /* Does an INSERT name the column? */
 static void
-naming_count(struct census *census, const struct sql_head *head)
+naming_count(struct census *census, const struct sql_node *step)
 {
-    if (head->verb != SQL_INSERT)
+    if (sql_node_verb(step) != SQL_INSERT)
         return;
-    if (sql_head_names(head, census->row->table, census->column))
+    if (sql_write_names(step, census->row->table, census->column))
         census->yes++;
     else
         census->no++;
@@ -99,40 +125,32 @@ sql_row_omits(const struct sql_row *row, int column, bool *omits_out)
 
 /* Has the statement NEW.name or OLD.name? */
 static bool
-names_trigger_row(struct sql_span text, const char *name)
+names_trigger_row(const struct sql_node *step, const char *name)
 {
-    for (struct sql_token at = sql_token_at(text.text); at.text < text.end;
-         at = sql_token_after(at)) {
-        if (!sql_token_names(at, "new") && !sql_token_names(at, "old"))
-            continue;
-        const struct sql_token dot = sql_token_after(at);
-
-        if (sql_token_is(dot, ".") && sql_token_names(sql_token_after(dot), name))
+    SQL_EACH_NODE (at, step, TREE_BIT(TREE_COLUMN))
+        if (sql_token_names_row(at->qualifier) && sql_token_names(at->name, name))
             return true;
-    }
     return false;
 }
 
 /* Does the statement pass on the column's stored value?  UPDATE ... FROM does for all that it omits. */
 static void
-keeping_count(struct census *census, const struct sql_head *head)
+keeping_count(struct census *census, const struct sql_node *step)
 {
     const struct sql_row *row = census->row;
-    const struct sql_span text = {head->start, sql_statement_end(head->start)};
     struct sql_copy copy;
 
-    if (head->verb != row->verb || census->status != KILN_OK)
+    if (sql_node_verb(step) != row->verb || census->status != KILN_OK)
         return;
-    if (!sql_head_names(head, row->table, census->column)) {
-        census->yes +=
-            head->verb == SQL_UPDATE && sql_keyword_find(head->rest, "FROM").text < text.end;
+    if (!sql_write_names(step, row->table, census->column)) {
+        census->yes += sql_node_child(step, TREE_FROM) != NULL;
         return;
     }
-    census->status = sql_copy_of_text(row->table, census->column, text, &copy);
+    census->status = sql_copy_of_text(row->table, census->column, step->span, &copy);
     const bool is_unknown = copy.is_copy && !copy.is_widened;
     const bool keeps =
         copy.is_own || copy.is_typed ||
-        (is_unknown && names_trigger_row(text, row->table->columns[census->column].name));
+        (is_unknown && names_trigger_row(step, row->table->columns[census->column].name));
 
     census->yes += keeps;
     census->no += !keeps;
@@ -154,37 +172,21 @@ sql_copy_of_triggers(const struct sql_row *row, int column, struct sql_copy *cop
 
 /* ---- an aggregate over no rows --------------------------------------------------------------- */
 
-static bool
-sets_from_call(const struct sql_head *head)
-{
-    struct sql_tree *tree = NULL;
-    const struct sql_span text = {head->start, sql_statement_end(head->start)};
-    bool may = true;
-
-    if (sql_tree_parse(text, &tree) == KILN_OK && tree->is_whole) {
-        const struct sql_node *update = tree->root->first;
-
-        may = sql_node_child(update, TREE_FROM) != NULL &&
-              sql_node_has(sql_node_child(update, TREE_SET), TREE_CALL);
-    }
-    sql_tree_release(tree);
-    return may;
-}
-
 /* Is it an UPDATE that can give this row for no match?  Its other columns are null then. */
 static void
-empty_group_count(struct census *census, const struct sql_head *head)
+empty_group_count(struct census *census, const struct sql_node *step)
 {
     const struct sql_row *row = census->row;
 
-    census->no += head->verb == SQL_INSERT;
-    if (head->verb != SQL_UPDATE)
+    census->no += sql_node_verb(step) == SQL_INSERT;
+    if (sql_node_verb(step) != SQL_UPDATE)
         return;
     for (int i = 0; i < (int)row->table->column_count; i++)
         if (sqlite3_value_type(row->values[i]) != SQLITE_NULL &&
-            !sql_head_names(head, row->table, i))
+            !sql_write_names(step, row->table, i))
             return;
-    census->yes += sets_from_call(head);
+    census->yes += sql_node_child(step, TREE_FROM) != NULL &&
+                   sql_node_has(sql_node_child(step, TREE_SET), TREE_CALL);
 }
 
 kiln_status

@@ -32,49 +32,42 @@ struct sql_program {
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static struct sql_token
-event_read(struct sql_routine *routine)
+static bool
+is_trigger(const struct sql_tree *tree)
 {
-    struct sql_token at = sql_token_at(routine->text);
+    const struct sql_ddl_head *head = &tree->head;
 
-    for (int i = 0; i < 3; i++) /* CREATE TRIGGER name */
-        at = sql_token_after(at);
-    if (sql_token_is(at, "AFTER") || sql_token_is(at, "INSTEAD"))
-        routine->timing = sql_token_is(at, "AFTER") ? SQL_AFTER : SQL_INSTEAD;
-    while (at.kind != SQL_END && !sql_token_is(at, "INSERT") && !sql_token_is(at, "UPDATE") &&
-           !sql_token_is(at, "DELETE"))
-        at = sql_token_after(at);
-    routine->verb = sql_token_is(at, "INSERT")   ? SQL_INSERT
-                    : sql_token_is(at, "UPDATE") ? SQL_UPDATE
-                                                 : SQL_DELETE;
-    routine->event = (struct sql_span){at.text, sql_keyword_find(at, "ON").text};
-    return sql_token_after(sql_token_after(sql_token_at(routine->event.end)));
+    return tree->is_whole && head->verb == SQL_CREATE && head->object == SQL_DDL_TRIGGER;
 }
 
 kiln_status
 sql_routine_new(kiln_sql *sql, const char *name, const char *text, struct sql_routine **routine_out)
 {
-    struct sql_routine *routine =
-        text != NULL ? sql_alloc(sizeof(*routine) + strlen(text) + 1) : NULL;
+    struct sql_routine *routine = text != NULL ? sql_alloc(sizeof(*routine)) : NULL;
+    kiln_status rc;
 
     if (routine == NULL)
         return sql_no_memory(sql);
-    memcpy(routine->text, text, strlen(text) + 1);
+    SQL_TRY(sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(text), &routine->tree)));
+    if (!is_trigger(routine->tree))
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "the stored text of a trigger is malformed"));
+    const struct sql_node *trigger = routine->tree->root->first;
+
     routine->name = name;
+    routine->verb = routine->tree->head.event_verb;
     routine->has_json = strcasestr(text, "json") != NULL;
-    struct sql_token at = event_read(routine), previous = at;
-    for (; at.kind != SQL_END && (!sql_token_is(at, "BEGIN") || previous.text[0] == '.');
-         previous = at, at = sql_token_skip(at))
-        if (sql_token_is(at, "WHEN") && routine->when.text == NULL)
-            routine->when.text = at.text + at.size;
-    routine->when =
-        (struct sql_span){routine->when.text != NULL ? routine->when.text : at.text, at.text};
-    routine->body.text = routine->body.end = at.text + at.size;
-    for (; at.kind != SQL_END; at = sql_token_after(at))
-        if (at.text[0] == ';')
-            routine->body.end = at.text;
+    routine->steps = trigger->first;
+    for (; routine->steps->span.text < trigger->name.text; routine->steps = routine->steps->next) {
+        if (routine->steps->kind == TREE_NAMES)
+            routine->columns = routine->steps;
+        else
+            routine->when = routine->steps;
+    }
     *routine_out = routine;
-    return KILN_OK;
+    routine = NULL;
+out:
+    sql_routines_free(routine);
+    return rc;
 }
 
 kiln_status
@@ -116,6 +109,7 @@ sql_routines_free(struct sql_routine *routine)
             routine->programs = program->next;
             program_free(program);
         }
+        sql_tree_release(routine->tree);
         sqlite3_free(routine);
         routine = next;
     }
@@ -243,8 +237,7 @@ out:
 /* One statement or WHEN of a trigger, while it is translated. */
 struct translation {
     const struct compiler *compiler;
-    struct sql_span span; /* in the routine's text, which outlives the tree */
-    struct sql_tree *tree;
+    const struct sql_node *top;
     struct sql_edits edits;
     const struct sql_node **leaking; /* the nodes above the current one that need a subquery */
     uint32_t leaking_count, leaking_capacity;
@@ -260,10 +253,9 @@ use_translate(struct translation *translation, const struct sql_node *node)
     uint32_t number;
     kiln_status rc;
 
-    if (sql_node_names_source(translation->tree->root, node->qualifier))
+    if (sql_node_names_source(translation->top, node->qualifier))
         return sql_fail(compiler->sql, KILN_INVALID,
                         "a table in a trigger cannot be called OLD or NEW");
-    use.name.text = translation->span.text + (node->name.text - translation->tree->text);
     SQL_TRY(use_add(compiler, use, &number));
     use = compiler->program->uses[number - 1];
     const bool collates =
@@ -319,46 +311,33 @@ node_translate(struct translation *translation, const struct sql_node *node)
                     "together with count(), random() or a window; add COLLATE after it");
 }
 
+/* `top` is a step or the WHEN.  Free *text_out with sqlite3_free. */
 static kiln_status
-span_translate(const struct compiler *compiler, struct sql_span span, sqlite3_str *text)
+part_translate(const struct compiler *compiler, const struct sql_node *top, char **text_out)
 {
-    struct translation translation = {.compiler = compiler, .span = span};
-    const bool is_when = span.text == compiler->routine->when.text;
-    char *translated;
-    kiln_status rc;
+    struct translation translation = {.compiler = compiler, .top = top};
+    kiln_status rc = KILN_OK;
 
-    SQL_TRY(sql_tree_status(compiler->sql, is_when ? sql_tree_parse_value(span, &translation.tree)
-                                                   : sql_tree_parse(span, &translation.tree)));
-    SQL_EACH_INNER_FIRST (at, translation.tree->root, UINT64_MAX)
+    SQL_EACH_INNER_FIRST (at, top, UINT64_MAX)
         SQL_TRY(node_translate(&translation, at));
     SQL_TRY(SQL_CHECK(compiler->sql, translation.leaking_count == 0));
+    if (top == compiler->routine->when)
+        sql_edit_replace(&translation.edits, (struct sql_span){top->span.text, top->span.text},
+                         sqlite3_mprintf("SELECT 1 WHERE "));
 out:
-    rc = sql_edits_finish(compiler->sql, &translation.edits, translation.tree, rc, &translated);
-    if (rc == KILN_OK)
-        sqlite3_str_appendall(text, translated != NULL ? translated : translation.tree->text);
-    sqlite3_free(translated);
     sqlite3_free((void *)translation.leaking);
-    sql_tree_release(translation.tree);
-    return rc;
+    return sql_edits_print(compiler->sql, &translation.edits, top, rc, text_out);
 }
 
 static kiln_status
-step_compile(const struct compiler *compiler, const char *prefix, struct sql_span span,
+step_compile(const struct compiler *compiler, const struct sql_node *top,
              struct sql_write **step_out)
 {
     kiln_sql *sql = compiler->sql;
-    sqlite3_str *copy = sqlite3_str_new(NULL);
+    char *text;
+    kiln_status rc;
 
-    sqlite3_str_appendall(copy, prefix);
-    kiln_status rc = span_translate(compiler, span, copy);
-    char *text = sqlite3_str_finish(copy);
-    struct sql_token verb = sql_token_verb(text != NULL ? text : "");
-    struct sql_head head;
-
-    SQL_TRY(rc == KILN_OK && text == NULL ? sql_no_memory(sql) : rc);
-    if (!sql_token_is(verb, "SELECT") && !sql_token_is(verb, "VALUES") &&
-        !sql_head_read(verb.text, &head))
-        SQL_TRY(sql_fail(sql, KILN_INVALID, "the stored text of a trigger is malformed"));
+    SQL_TRY(part_translate(compiler, top, &text));
     SQL_TRY(sql_write_compile(sql, text, step_out));
     (*step_out)->is_step = true;
     if ((*step_out)->parameter_count > compiler->program->use_count)
@@ -376,16 +355,16 @@ program_compile(struct compiler *compiler)
     kiln_sql *sql = compiler->sql;
     kiln_status rc;
 
-    SQL_TRY(sql_stored_text_check(sql, routine->when.text));
-    if (routine->when.text < routine->when.end)
-        SQL_TRY(step_compile(compiler, "SELECT 1 WHERE ", routine->when, &program->when));
-    for (const char *at = routine->body.text; at < routine->body.end;) {
-        struct sql_span span = {at, sql_statement_end(at)};
+    const struct sql_node *first = routine->when != NULL ? routine->when : routine->steps;
+
+    SQL_TRY(sql_stored_text_check(sql, first->span.text));
+    if (routine->when != NULL)
+        SQL_TRY(step_compile(compiler, routine->when, &program->when));
+    for (const struct sql_node *step = routine->steps; step != NULL; step = step->next) {
         SQL_TRY(sql_grow(sql, (void *)&program->steps, sizeof(void *), program->step_count,
                          &program->step_capacity));
         program->steps[program->step_count] = NULL;
-        SQL_TRY(step_compile(compiler, "", span, &program->steps[program->step_count++]));
-        at = span.end + 1;
+        SQL_TRY(step_compile(compiler, step, &program->steps[program->step_count++]));
     }
     program->arguments = sql_alloc(program->use_count * sizeof(kiln_datum));
     if (program->arguments == NULL)
@@ -557,15 +536,14 @@ static bool
 trigger_applies(const struct sql_routine *trigger, const struct sql_row *row,
                 enum sql_timing timing)
 {
-    if (trigger->verb != row->verb || trigger->timing != timing)
-        return false;
-    struct sql_token at = sql_token_after(sql_token_at(trigger->event.text));
     char name[SQL_NAME_BYTES];
 
-    if (at.text >= trigger->event.end)
+    if (trigger->verb != row->verb || trigger->tree->head.timing != timing)
+        return false;
+    if (trigger->columns == NULL)
         return true;
-    for (at = sql_token_after(at); at.text < trigger->event.end; at = sql_token_after(at)) {
-        int column = sql_token_name(at, name) ? sql_column_find(row->table, name) : -1;
+    SQL_EACH_CHILD (at, trigger->columns) {
+        int column = sql_token_name(at->name, name) ? sql_column_find(row->table, name) : -1;
         if (column >= 0 && sql_row_names(row, column))
             return true;
     }
@@ -631,19 +609,20 @@ sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_ou
 
     SQL_TRY(sql_routine_new(sql, trigger->name, trigger->text, &routine));
     struct compiler compiler = {sql, routine, NULL, &program, NULL};
-    rc = span_translate(&compiler, routine->when, text);
-    for (const char *at = routine->body.text; at < routine->body.end && rc == KILN_OK;) {
-        struct sql_span span = {at, sql_statement_end(at)};
-        rc = span_translate(&compiler, span, text);
-        at = span.end + 1;
+    const struct sql_node *part = routine->when != NULL ? routine->when : routine->steps;
+
+    for (; part != NULL && rc == KILN_OK; part = part->next) { /* only to find the uses */
+        char *translated;
+
+        rc = part_translate(&compiler, part, &translated);
+        sqlite3_free(translated);
     }
     if (rc == KILN_OK && program.use_count > STUB_ARGUMENTS_MAX)
         rc =
             sql_fail(sql, KILN_INVALID, "a trigger on a view can use at most %d values of its rows",
                      STUB_ARGUMENTS_MAX);
-    sqlite3_str_reset(text);
     sqlite3_str_appendf(text, "CREATE TRIGGER \"%w\" INSTEAD OF %.*s\nON \"%w\" BEGIN ",
-                        trigger->name, SQL_SPAN(routine->event), trigger->table);
+                        trigger->name, SQL_SPAN(routine->tree->head.event), trigger->table);
     if (rc == KILN_INVALID) {
         sqlite3_str_appendf(text, "SELECT RAISE(ABORT, %Q); END", sql->message);
         rc = KILN_OK;

@@ -102,7 +102,8 @@ random_table(void)
         {"a", "\"a\"", "A"}, {"b", "[b]", "'b'"}, {"c", "`c`", "c"}, {"\"d \"\"e\"", "key", "a"}};
     static const char *const types[] = {
         "", "INTEGER", "integer", "integer", "Int", "text", "varchar(30)", "DECIMAL ( 10, -2 )",
-        "double  precision", "bigint /* x */ unsigned", "integer(5)", "\"INTEGER\"", "any", "Real"};
+        "double  precision", "bigint /* x */ unsigned", "integer(5)", "\"INTEGER\"", "any", "Real",
+        "[integer]", "'text' big", "generated", "INTEGER GENERATED ALWAYS AS (2)", "\"integer\" \"x\""};
     static const char *const constraints[] = {
         "NOT NULL", "NOT NULL", "NULL", "PRIMARY KEY", "PRIMARY KEY AUTOINCREMENT",
         "PRIMARY KEY DESC", "UNIQUE", "CONSTRAINT u UNIQUE", "UNIQUE ON CONFLICT REPLACE",
@@ -111,13 +112,20 @@ random_table(void)
         "COLLATE \"BINARY\"", "CHECK (a > 0)", "CHECK (z > 0)", "REFERENCES p",
         "REFERENCES p(x, y)", "REFERENCES \"p\" (\"x\") DEFERRABLE INITIALLY DEFERRED",
         "REFERENCES t(a) ON DELETE SET NULL ON UPDATE CASCADE NOT DEFERRABLE",
-        "REFERENCES p ON DELETE NO ACTION NOT NULL", "AS (1)", "CONSTRAINT n"};
+        "REFERENCES p ON DELETE NO ACTION NOT NULL", "AS (1)", "CONSTRAINT n",
+        "GENERATED ALWAYS AS (3) STORED", "DEFAULT word", "DEFAULT +'a'", "DEFAULT .5", "DEFAULT NULL",
+        "PRIMARY KEY ASC ON CONFLICT REPLACE", "NOT NULL ON CONFLICT IGNORE", "UNIQUE ON CONFLICT FAIL",
+        "REFERENCES 'p' MATCH simple ON INSERT CASCADE", "DEFERRABLE INITIALLY IMMEDIATE"};
     static const char *const tails[] = {
         "", "", "", ", PRIMARY KEY (a)", ", PRIMARY KEY(b, a)", ", UNIQUE (a)", ", UNIQUE(a, a)",
         ", CONSTRAINT \"k\" UNIQUE (\"b\", \"a\")", ", UNIQUE (b DESC)", ", CHECK (b <> '')",
         ", FOREIGN KEY (B, a) REFERENCES p (y, x) ON UPDATE RESTRICT", ", UNIQUE (z)",
-        ", FOREIGN KEY (a) REFERENCES p ON DELETE SET DEFAULT", " -- last\n"};
-    static const char *const ends[] = {")", ")", ")", ")", ") ", ") /**/", ") WITHOUT ROWID"};
+        ", FOREIGN KEY (a) REFERENCES p ON DELETE SET DEFAULT", " -- last\n",
+        ", PRIMARY KEY (a DESC)", ", PRIMARY KEY ('a' AUTOINCREMENT)", ", PRIMARY KEY (b, a, b)",
+        ", UNIQUE ((a) COLLATE nocase) ON CONFLICT REPLACE", ", UNIQUE (b) UNIQUE (a, b) CHECK (1)",
+        ", PRIMARY KEY (b COLLATE nocase, b)", ", CONSTRAINT lone"};
+    static const char *const ends[] = {
+        ")", ")", ")", ") ", ") /**/", ") WITHOUT ROWID", ") without rowid /**/ ", ") STRICT"};
     /* clang-format on */
     sqlite3_str *text = sqlite3_str_new(NULL);
 
@@ -143,34 +151,33 @@ definitions_mean_what_they_do_in_sqlite(void)
                                           "CREATE INDEX l ON t(a, a) -- twice",
                                           "CREATE INDEX m ON t(a) WHERE b > 0",
                                           "CREATE INDEX n ON t(z)",
+                                          "CREATE INDEX main.o ON t('a', (b) COLLATE nocase DESC)",
+                                          "CREATE INDEX p ON t(a || b COLLATE nocase, -a)",
+                                          "CREATE INDEX q ON t(a NULLS LAST)",
                                           "CREATE INDEX t ON t(a)",
                                           "CREATE INDEX sqlite_i ON t(a)",
                                           "CREATE INDEX select ON t(a)"};
-    int plain_count = 0, valid_count = 0;
+    int valid_count = 0;
 
     seed = 1;
     start();
-    for (int round = 0; round < 1500; round++) {
-        struct sql_definition definition = {0};
+    for (int round = 0; round < 4000; round++) {
         char *text = random_table();
         sqlite3 *native;
 
         REQUIRE_EQ(sqlite3_open(":memory:", &native), SQLITE_OK);
         if (same(native, text)) {
             valid_count++;
-            plain_count += sql_plain_table_read(text, &definition);
             for (int i = 0; i < 2; i++)
                 (void)same(native, PICK(indexes));
             for (size_t i = 0; i < COUNT(descriptions); i++)
                 (void)same(native, descriptions[i]);
             CHECK_STR(ask(sql, "DROP TABLE t"), "");
         }
-        sql_arena_free(&definition.arena);
         sqlite3_close(native);
         sqlite3_free(text);
     }
-    CHECK_MSG(plain_count > 50 && valid_count > plain_count + 50, "%d plain of %d", plain_count,
-              valid_count);
+    CHECK_MSG(valid_count > 300, "%d are valid", valid_count);
     finish();
 }
 
