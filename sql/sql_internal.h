@@ -170,6 +170,31 @@ struct sql_items {
     size_t count, capacity;
 };
 
+/*
+ * What the session's kiln transaction is.  sql_transaction.c asserts what holds in each state.
+ *
+ *      FREE --- a read inside BEGIN ---> PINNED --- a write ---> WRITER
+ *       +--- a write ---------------------------------------------^
+ *       +--- kiln_sql_use ---> EXTERNAL
+ *
+ * The end of SQLite's transaction leads back to FREE, except from EXTERNAL.
+ */
+enum sql_txn_state {
+    SQL_TXN_FREE,    /* there is none, or a reader that ends with its last cursor */
+    SQL_TXN_PINNED,  /* a reader from which SQLite's transaction has read */
+    SQL_TXN_WRITER,  /* a writer of the session's own */
+    SQL_TXN_EXTERNAL /* the program's */
+};
+
+/* What PRAGMA synchronous has asked for.  Rare syncs are KILN_OS, and need SQLite's defaults. */
+enum sql_syncing { SQL_SYNCS_AS_OPENED, SQL_SYNCS_RARELY, SQL_SYNCS_FULLY };
+
+/* Is a row of a load being inserted?  sql_load_calls.isolate describes an isolated one. */
+enum sql_loading { SQL_LOADS_NOTHING, SQL_LOADS_ROW, SQL_LOADS_ISOLATED_ROW };
+
+/* Objects that SQLite itself stores, and whose names may hide a table of kiln. */
+enum { SQL_NATIVE_TEMP = 1, SQL_NATIVE_ATTACHED = 2, SQL_NATIVE_STATISTICS = 4 };
+
 struct kiln_sql {
     sqlite3 *sqlite;
     kiln_db *db;
@@ -181,24 +206,20 @@ struct kiln_sql {
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
     bool sqlite_defaults;            /* the dialect; false: kiln's */
-    bool syncs_rarely;               /* with that, PRAGMA synchronous has asked for KILN_OS */
+    enum sql_syncing syncing;
     enum sql_references foreign_keys;
     kiln_record *unstored; /* if set, an inserted row is copied here, and is not stored */
-    bool is_loading;       /* a row of a load is being inserted */
-    bool isolates_row;     /* as sql_load_calls.isolate describes */
+    enum sql_loading loading;
     bool has_query_only;   /* a statement has named that pragma */
-    bool syncs_fully;      /* PRAGMA synchronous has asked for KILN_FULL */
     bool omits_free_pages; /* from page_count, after PRAGMA auto_vacuum = FULL */
 
     /* sql_transaction.c */
     kiln_txn *txn; /* NULL: none */
-    bool writes;   /* txn is a writer of the session's own */
-    bool external; /* txn is the program's */
-    bool joined;   /* SQLite will report the end of its transaction */
-    bool pinned;   /* SQLite's transaction has read from txn */
-    bool no_base;  /* nothing can roll back to the start of SQLite's transaction */
-    bool doomed;   /* a failed statement could not be undone, so the transaction must not commit */
-    bool defined;  /* this transaction has run DDL */
+    enum sql_txn_state txn_state;
+    bool joined;  /* SQLite will report the end of its transaction */
+    bool no_base; /* nothing can roll back to the start of SQLite's transaction */
+    bool doomed;  /* a failed statement could not be undone, so the transaction must not commit */
+    bool defined; /* this transaction has run DDL */
     kiln_container *reads; /* while it is pinned: those whose rows it has read; 0 is any */
     uint32_t read_count, read_capacity;
     uint32_t cursor_count;
@@ -227,9 +248,7 @@ struct kiln_sql {
     bool has_partial_tables;   /* some table may be partial, or full */
     bool has_numbered_names;   /* a table's name ends with the number of its container */
     sqlite3 *checker;          /* an empty shadow; opened on demand */
-    bool has_temp_names;       /* a temporary object may hide a table */
-    bool has_native_names;     /* a temporary or attached object may hide a table */
-    bool has_attached;         /* a database has been attached */
+    uint8_t native_names;      /* the SQL_NATIVE_* that the connection has had */
     uint32_t view_hazards;     /* those that any view has had */
     bool has_index_hints;      /* a statement or a view has had NOT INDEXED or INDEXED BY */
     bool has_outgrown_plans;   /* a table has far more rows than when a statement was compiled */
@@ -332,6 +351,44 @@ struct kiln_sql {
     void *commit_context;
     bool has_changed; /* sql_before_write was called in this transaction */
 };
+
+static inline bool
+sql_is_external(const kiln_sql *sql)
+{
+    return sql->txn_state == SQL_TXN_EXTERNAL;
+}
+
+static inline bool
+sql_may_write(const kiln_sql *sql)
+{
+    return sql->txn_state == SQL_TXN_WRITER || sql_is_external(sql);
+}
+
+/* Keeps or releases a reader.  Other transactions stay as they are. */
+static inline void
+sql_pin(kiln_sql *sql, bool pins)
+{
+    if (!sql_may_write(sql))
+        sql->txn_state = pins ? SQL_TXN_PINNED : SQL_TXN_FREE;
+}
+
+static inline bool
+sql_has_native_names(const kiln_sql *sql)
+{
+    return sql->native_names != 0;
+}
+
+static inline bool
+sql_has_temp_names(const kiln_sql *sql)
+{
+    return (sql->native_names & SQL_NATIVE_TEMP) != 0;
+}
+
+static inline bool
+sql_has_attached(const kiln_sql *sql)
+{
+    return (sql->native_names & SQL_NATIVE_ATTACHED) != 0;
+}
 
 /* For a kept statement that may read kiln's tables.  If SQLite compiles it again, xBestIndex needs
  * its text, and not that of an outer statement. */

@@ -81,14 +81,17 @@ struct sql_view {
     uint64_t wanted, made; /* hashes of all that its copy needs, and has; 0: no copy */
 };
 
-enum { SQL_VIEW_CHANGES_MAX = 32 };
+enum { SQL_VIEW_CHANGES_MAX = 32, SQL_VIEW_NAME_BITS = 1 << 15 };
 struct sql_views {
     struct sql_view *items;
     uint32_t count, capacity;
     int64_t made; /* the marker's signature while the copies are as listed; 0: they are unknown */
-    uint64_t corrections;                   /* of all */
     uint64_t changes[SQL_VIEW_CHANGES_MAX]; /* the hashes of the names that have changed */
     uint32_t change_count;                  /* beyond the maximum: any name may have */
+    uint8_t names[SQL_VIEW_NAME_BITS / 8]; /* a bit for the hash of each name that a view has had */
+    bool is_current;                       /* no change since it was listed concerns a view */
+    uint64_t corrections;                  /* of all */
+    int64_t signature;                     /* of all that the copies need */
 };
 
 /* FNV-1a. */
@@ -109,6 +112,8 @@ sql_view_is_left_out(kiln_status status)
 
 /* Notes that the table or view of this name has changed.  NULL: any may have. */
 void sql_views_note(kiln_sql *sql, const char *name);
+/* The same for a stored view or trigger. */
+void sql_views_note_object(kiln_sql *sql, const struct sql_object *object);
 /* Makes sql->views list the stored views, with what their copies need. */
 kiln_status sql_views_list(kiln_sql *sql);
 void sql_views_free(kiln_sql *sql);

@@ -28,10 +28,14 @@ query_item_read(const uint8_t *at, const uint8_t *end, struct query_item *item_o
     item_out->group = size == RECORD_LENGTH_GROUP;
     at++;
     if (FTK_UNLIKELY(field == RECORD_FIELD_FOLLOWS)) {
-        if (at < end && *at < 0x80)
+        if (at < end && *at < 0x80) {
             field = *at++;
-        else if ((at = ftk_varint_get(at, end, &field)) == NULL || field > UINT32_MAX)
+        } else if (FTK_LIKELY(end - at >= 2 && at[1] < 0x80)) {
+            field = (at[0] & 0x7fu) | (uint32_t)at[1] << 7;
+            at += 2;
+        } else if ((at = ftk_varint_get(at, end, &field)) == NULL || field > UINT32_MAX) {
             return NULL;
+        }
     }
     if (size >= RECORD_LENGTH_FOLLOWS) {
         if (FTK_LIKELY(at < end && *at < 0x80))

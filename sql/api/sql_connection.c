@@ -36,7 +36,7 @@ sql_release(void *session)
     SQL_ASSERT(sql->references > 0);
     if (--sql->references > 0)
         return;
-    if (!sql->external)
+    if (!sql_is_external(sql))
         kiln_txn_abort(sql->txn);
     if (sql->db_release != NULL)
         sql->db_release(sql->db);

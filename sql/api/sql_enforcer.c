@@ -24,7 +24,7 @@ enforcer_open(kiln_db *db, const kiln_rules_client *client, void **session_out)
     *session_out = sql;
     if (rc != KILN_OK)
         return rc;
-    sql->external = true;
+    sql->txn_state = SQL_TXN_EXTERNAL;
     if (client != NULL && client->partition != NULL) {
         sql_partition_use(sql, client->partition);
         sql_references_choose(sql, SQL_REFERENCES_OFF); /* see sql_source_partition_check */

@@ -57,7 +57,7 @@ sql_txn_borrow(kiln_sql *sql, bool writes, kiln_txn **txn_out)
         return sql_fail(sql, KILN_STATE, "no transaction is open");
     SQL_TRY(sql_join(sql));
     SQL_TRY(writes ? sql_writer_begin(sql) : sql_read(sql));
-    sql->pinned = true;
+    sql_pin(sql, true);
     SQL_TRY(sql_read_note(sql, 0));
     if (writes)
         SQL_TRY(sql_before_write(sql));

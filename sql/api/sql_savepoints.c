@@ -35,7 +35,7 @@ depth_of(const kiln_sql *sql, const char *text)
 static bool
 keeps_names(const kiln_sql *sql)
 {
-    return sql->savepoint_begins || sql->savepoint_count > 0 || sql->external;
+    return sql->savepoint_begins || sql->savepoint_count > 0 || sql_is_external(sql);
 }
 
 kiln_status
@@ -46,7 +46,8 @@ sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
     sql->savepoint_begins = sqlite3_get_autocommit(sql->sqlite) != 0;
     if (sql->savepoint_begins)
         sql->savepoint_count = 0;
-    *commits_out = !sql->external && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
+    *commits_out =
+        !sql_is_external(sql) && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
     if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql))
         return KILN_OK;
     return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,

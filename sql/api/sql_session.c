@@ -66,7 +66,7 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
     kiln_status rc = KILN_OK;
 
     sql->status = KILN_OK;
-    if (sql->external) {
+    if (sql_is_external(sql)) {
         if (sql->state != NULL)
             sql_state_leave(sql);
         rc = sql_deferred_check(sql);
@@ -78,7 +78,8 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
             (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
         if (!sqlite3_get_autocommit(sql->sqlite))
             return rc;
-        sql->external = sql->no_base = false;
+        sql->txn_state = SQL_TXN_FREE;
+        sql->no_base = false;
         sql->txn = NULL;
         SQL_TRY(rc); /* a deferred foreign key has failed, and the statements are undone */
     } else if (txn != NULL && (sql->joined || !sqlite3_get_autocommit(sql->sqlite))) {
@@ -89,7 +90,7 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
         goto out;
     kiln_txn_abort(sql->txn); /* the reader of an open statement */
     sql->txn = txn;
-    sql->external = true;
+    sql->txn_state = SQL_TXN_EXTERNAL;
     SQL_TRY(sql_refresh(sql));
     rc = sql_external_begin(sql);
 out:
@@ -128,7 +129,7 @@ kiln_sql_sqlite(kiln_sql *sql)
 bool
 kiln_sql_in_transaction(const kiln_sql *sql)
 {
-    return !sql->external && !sqlite3_get_autocommit(sql->sqlite);
+    return !sql_is_external(sql) && !sqlite3_get_autocommit(sql->sqlite);
 }
 
 int64_t

@@ -311,7 +311,7 @@ sql_state_note(kiln_sql *sql, const char *statement)
     if (sql_setting_read(statement, &setting))
         return setting_note(sql, &setting);
     if (may_change_names(sql_token_at(statement))) {
-        sql->has_new_names |= sql->has_native_names;
+        sql->has_new_names |= sql_has_native_names(sql);
         return KILN_OK;
     }
     return refreshes(statement) ? setting_add(sql, REFRESH, "SELECT " REFRESH "()") : KILN_OK;

@@ -305,8 +305,8 @@ statement_compile(kiln_sql_statement *statement)
         sql->stamp_known = false;
     sql->has_query_only |=
         sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
-    sql->has_attached |= sql_token_is(first, "ATTACH");
-    sql->has_native_names |= sql->has_attached;
+    if (sql_token_is(first, "ATTACH"))
+        sql->native_names |= SQL_NATIVE_ATTACHED;
     statement->direct = direct_new(statement);
 out:
     sql->naming = outer;
@@ -602,7 +602,7 @@ is_outdated(const kiln_sql_statement *statement)
 {
     const kiln_sql *sql = statement->sql;
 
-    if (statement->flat != NULL && sql->has_native_names)
+    if (statement->flat != NULL && sql_has_native_names(sql))
         return true; /* a temporary table may hide one of its views now */
     return statement->generation != sql->generation || statement->outgrowths != sql->outgrowths;
 }
@@ -631,11 +631,11 @@ out:
 static bool
 needs_schema_check(const kiln_sql *sql, const kiln_sql_statement *statement)
 {
-    if (sql->external || sql->defined) /* a definition may have been rolled back */
+    if (sql_is_external(sql) || sql->defined) /* a definition may have been rolled back */
         return true;
     if (sql->has_views || statement->original != NULL) /* the latter is a corrected text */
         return true;
-    return sql->has_temp_names && !sql->stamp_known; /* a temporary table may now hide a name */
+    return sql_has_temp_names(sql) && !sql->stamp_known; /* a temporary table may now hide a name */
 }
 
 static kiln_status
@@ -648,7 +648,7 @@ run_begin(kiln_sql_statement *statement)
     if (!statement->bound)
         return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but none were given",
                         statement->parameter_count);
-    if (sql->external && statement->kind > SETTING)
+    if (sql_is_external(sql) && statement->kind > SETTING)
         return sql_fail(sql, KILN_STATE,
                         "the program's own transaction is in use; BEGIN, COMMIT "
                         "and ROLLBACK are not available, but SAVEPOINT is");
@@ -664,7 +664,7 @@ run_begin(kiln_sql_statement *statement)
     statement->result_bytes = statement->changes = 0;
     statement->shapes = KILN_SHAPES_NONE;
     statement->tags = (struct sql_tags){0};
-    if (sql->external) { /* the program may have changed anything */
+    if (sql_is_external(sql)) { /* the program may have changed anything */
         sql->epoch += (sql->options.flags & SQL_SOLE_WRITER) == 0;
         SQL_TRY(sql_external_begin(sql));
     }
@@ -900,7 +900,7 @@ change_step(kiln_sql_statement *statement)
     kiln_sql *sql = statement->sql;
     struct sql_clock clock = {.time = sql->pinned_time};
     const bool awaited = sql->awaits_rollback;
-    const bool defers = sql->external && !kiln_txn_confirm_defer(sql->txn, true);
+    const bool defers = sql_is_external(sql) && !kiln_txn_confirm_defer(sql->txn, true);
 
     sql->awaits_rollback = true;
     sql->rollback_status = KILN_OK;

@@ -19,13 +19,25 @@ session_of(sqlite3_vtab *vtab)
     return ((struct sql_vtab *)vtab)->sql;
 }
 
+/* What holds between the calls of SQLite. */
 static void
-txn_set(kiln_sql *sql, kiln_txn *txn, bool writes)
+state_assert(const kiln_sql *sql)
 {
-    SQL_ASSERT(!sql->external && (txn != NULL || !writes));
+    const bool may_write = sql_may_write(sql);
+
+    SQL_ASSERT(sql->txn != NULL || sql->txn_state == SQL_TXN_FREE ||
+               sql->txn_state == SQL_TXN_EXTERNAL);
+    SQL_ASSERT(sql->owns_sqlite || sql->txn_state != SQL_TXN_WRITER);
+    SQL_ASSERT(may_write || (sql->mark_count == 0 && !sql->guarded));
+}
+
+static void
+txn_set(kiln_sql *sql, kiln_txn *txn, enum sql_txn_state state)
+{
+    SQL_ASSERT(sql->txn_state != SQL_TXN_EXTERNAL);
     sql->txn = txn;
-    sql->writes = writes;
-    sql->pinned = sql->has_changed = false;
+    sql->txn_state = state;
+    sql->has_changed = false;
     sql->read_count = 0;
     sql->epoch++;
 }
@@ -40,18 +52,21 @@ sql_read(kiln_sql *sql)
     const uint32_t kind = (sql->options.flags & KILN_SQL_STALE) != 0 ? KILN_READ_STALE : KILN_READ;
     kiln_status rc = sql_kiln(sql, kiln_txn_begin(sql->db, kind, &reader));
     if (rc == KILN_OK)
-        txn_set(sql, reader, false);
+        txn_set(sql, reader, SQL_TXN_FREE);
     return rc;
 }
 
 void
 sql_idle(kiln_sql *sql)
 {
-    if (sql->txn == NULL || sql->external || sql->cursor_count > 0 || sql->pinned ||
-        (sql->writes && sql->joined))
+    const bool is_unclaimed = sql->txn_state == SQL_TXN_WRITER && !sql->joined;
+
+    if (sql->txn == NULL || sql->cursor_count > 0)
+        return;
+    if (sql->txn_state != SQL_TXN_FREE && !is_unclaimed)
         return;
     kiln_txn_abort(sql->txn);
-    txn_set(sql, NULL, false);
+    txn_set(sql, NULL, SQL_TXN_FREE);
 }
 
 /* Only a write makes SQLite call xBegin.  It also sets sqlite3_changes to 0. */
@@ -78,7 +93,7 @@ sql_join(kiln_sql *sql)
 kiln_status
 sql_external_begin(kiln_sql *sql)
 {
-    if (!sql->external || !sqlite3_get_autocommit(sql->sqlite))
+    if (!sql_is_external(sql) || !sqlite3_get_autocommit(sql->sqlite))
         return KILN_OK;
     sql->no_base = true;
     sql->savepoint_count = 0;
@@ -117,7 +132,7 @@ wait_ms(const kiln_sql *sql)
 kiln_status
 sql_read_note(kiln_sql *sql, kiln_container container)
 {
-    if (!sql->pinned || sql->writes)
+    if (sql->txn_state != SQL_TXN_PINNED)
         return KILN_OK;
     for (uint32_t i = 0; i < sql->read_count; i++)
         if (sql->reads[i] == container)
@@ -136,7 +151,7 @@ reads_check(const kiln_sql *sql, kiln_txn *writer)
     const uint64_t reader_id = kiln_txn_id(sql->txn);
     kiln_status rc = kiln_txn_continues(writer, reader_id);
 
-    SQL_ASSERT(sql->pinned && !sql->writes);
+    SQL_ASSERT(sql->txn_state == SQL_TXN_PINNED);
     if (rc != KILN_CONFLICT)
         return rc;
     rc = kiln_txn_follows_expiry(writer, reader_id);
@@ -160,19 +175,19 @@ sql_writer_begin(kiln_sql *sql)
         return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
     if ((sql->options.flags & KILN_SQL_READONLY) != 0)
         return sql_fail(sql, KILN_READONLY, "cannot write: the session is read-only");
-    if (sql->writes || sql->external)
+    if (sql_may_write(sql))
         return KILN_OK;
     options.kind = KILN_WRITE;
     options.durability = sql->options.durability;
-    if (sql->syncs_fully)
+    if (sql->syncing == SQL_SYNCS_FULLY)
         options.durability = KILN_FULL;
-    else if (sql->syncs_rarely && sql->sqlite_defaults)
+    else if (sql->syncing == SQL_SYNCS_RARELY && sql->sqlite_defaults)
         options.durability = KILN_OS;
     options.timeout_ms = wait_ms(sql);
     kiln_status rc = sql_kiln(sql, kiln_txn_begin_with(sql->db, &options, &writer));
     if (rc != KILN_OK)
         return rc;
-    if (sql->pinned)
+    if (sql->txn_state == SQL_TXN_PINNED)
         rc = sql_kiln(sql, reads_check(sql, writer));
     if (rc != KILN_OK) {
         kiln_txn_abort(writer);
@@ -183,7 +198,7 @@ sql_writer_begin(kiln_sql *sql)
                         "first read; roll back and repeat it, or use BEGIN IMMEDIATE");
     }
     kiln_txn_abort(sql->txn); /* open cursors continue in the writer */
-    txn_set(sql, writer, true);
+    txn_set(sql, writer, SQL_TXN_WRITER);
     (void)kiln_txn_confirm_defer(writer, true); /* an upsert meets duplicates, and succeeds */
     sql->rollback_status = KILN_OK;
     return KILN_OK;
@@ -192,12 +207,12 @@ sql_writer_begin(kiln_sql *sql)
 kiln_status
 sql_confirm(kiln_sql *sql, kiln_status status)
 {
-    if (!sql->writes && !sql->external)
+    if (!sql_may_write(sql))
         return status;
-    if (sql->writes)
+    if (sql->txn_state == SQL_TXN_WRITER)
         (void)kiln_txn_confirm_defer(sql->txn, false);
     kiln_status rc = kiln_txn_confirm(sql->txn, status);
-    if (sql->writes)
+    if (sql->txn_state == SQL_TXN_WRITER)
         (void)kiln_txn_confirm_defer(sql->txn, true);
     return rc == status ? rc : sql_kiln(sql, rc);
 }
@@ -243,7 +258,7 @@ sql_cursor_begin(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
     const struct sql_table *table = ((struct sql_vtab *)vtab)->table;
-    bool inside = !sql->external && !sqlite3_get_autocommit(sql->sqlite);
+    bool inside = !sql_is_external(sql) && !sqlite3_get_autocommit(sql->sqlite);
 
     if (sql->needs_temp_in_memory && sql->cursor_count == 0 && sql_temp_store_check(sql) != KILN_OK)
         return sql_report(vtab, sql->status);
@@ -261,8 +276,9 @@ sql_cursor_begin(sqlite3_vtab *vtab)
     }
     if (!sql->owns_sqlite && sql->cursor_count == 0) /* a run begins */
         sql->tags = (struct sql_tags){0};
-    sql->pinned |= inside && sql->joined;
-    if (sql->pinned && table != NULL && sql_read_note(sql, table->container) != KILN_OK)
+    if (inside && sql->joined)
+        sql_pin(sql, true);
+    if (table != NULL && sql_read_note(sql, table->container) != KILN_OK)
         return sql_report(vtab, sql->status);
     sql->cursor_count++;
     return SQLITE_OK;
@@ -278,6 +294,7 @@ sql_cursor_end(kiln_sql *sql)
     if (sql->joins != NULL)
         sql_joins_free(sql);
     sql_idle(sql);
+    state_assert(sql);
 }
 
 /* ---- savepoints ------------------------------------------------------------------------------ */
@@ -287,7 +304,7 @@ sql_before_write(kiln_sql *sql)
 {
     kiln_status rc = KILN_OK;
 
-    if (!sql->writes && !sql->external)
+    if (!sql_may_write(sql))
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
     SQL_REQUIRE(sql, sql->owns_sqlite); /* invariant 15 */
     sql->has_changed = true;
@@ -397,10 +414,11 @@ begin(sqlite3_vtab *vtab, bool writes)
         if (code == SQLITE_OK)
             code = schema_check(vtab, true);
         if (code != SQLITE_OK) {
-            if (sql->writes && !sql->joined) { /* SQLite will not report a rollback */
+            if (sql->txn_state == SQL_TXN_WRITER &&
+                !sql->joined) { /* SQLite will not report a rollback */
                 /* A reader compiles the statement again, so the new schema must be published. */
                 rc = sql_kiln(sql, kiln_txn_rollback(sql->txn));
-                txn_set(sql, NULL, false);
+                txn_set(sql, NULL, SQL_TXN_FREE);
                 sql->recompiles &= rc == KILN_OK;
                 code = rc == KILN_OK ? code : sql_report(vtab, rc);
             }
@@ -411,8 +429,9 @@ begin(sqlite3_vtab *vtab, bool writes)
         bool autocommit = sqlite3_get_autocommit(sql->sqlite);
         sql->joined = true;
         sql->level_count = 1;
-        sql->levels_covered = autocommit ? !sql->external : sql->no_base;
-        if (sql->external && sql_enforces_references(sql)) /* a deferred key may fail at the end */
+        sql->levels_covered = autocommit ? !sql_is_external(sql) : sql->no_base;
+        if (sql_is_external(sql) &&
+            sql_enforces_references(sql)) /* a deferred key may fail at the end */
             sql->levels_covered = 0;
     }
     return SQLITE_OK;
@@ -446,12 +465,12 @@ sql_vtab_sync(sqlite3_vtab *vtab)
         return sql_report(vtab, rc);
     levels_release(sql, 0);
     SQL_ASSERT(sql->mark_count == 0);
-    if (!sql->writes)
+    if (sql->txn_state != SQL_TXN_WRITER)
         return SQLITE_OK;
     rc = sql_kiln(sql, sql->commit != NULL && sql->has_changed
                            ? sql->commit(sql->commit_context, sql->txn)
                            : kiln_txn_commit(sql->txn));
-    txn_set(sql, NULL, false);
+    txn_set(sql, NULL, SQL_TXN_FREE);
     int code = sql_report(vtab, rc);
     return (code & 0xff) == SQLITE_BUSY ? SQLITE_ERROR : code; /* BUSY would invite a retry */
 }
@@ -459,10 +478,12 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 static int
 transaction_end(kiln_sql *sql, bool keeps_doubts)
 {
-    sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
+    sql_pin(sql, false);
+    sql->joined = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
     sql_doubts_forget(sql, !keeps_doubts);
     sql_idle(sql);
+    state_assert(sql);
     return SQLITE_OK;
 }
 
@@ -478,20 +499,20 @@ int
 sql_vtab_rollback(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
-    bool keeps = sql->external && (sql->running || sql->action == SQLITE_ROLLBACK);
+    bool keeps = sql_is_external(sql) && (sql->running || sql->action == SQLITE_ROLLBACK);
 
     sql_guard_end(sql, false);
     sql_sequence_forget(sql);
-    if (sql->external) {
+    if (sql_is_external(sql)) {
         levels_rollback(sql, keeps);
         levels_release(sql, 0);
-    } else if (sql->writes) {
+    } else if (sql->txn_state == SQL_TXN_WRITER) {
         if (!sql->awaits_rollback || sql->status == KILN_CANCELED || sql->status == KILN_TIMEOUT)
             kiln_txn_abort(sql->txn);
         else if ((sql->rollback_status = kiln_txn_rollback(sql->txn)) != KILN_OK)
             sqlite3_snprintf(SQL_MESSAGE_BYTES, sql->rollback_message, "%s",
                              kiln_error_last()->text);
-        txn_set(sql, NULL, false);
+        txn_set(sql, NULL, SQL_TXN_FREE);
     }
     return transaction_end(sql, keeps);
 }

@@ -52,9 +52,9 @@ sql_vacuum(kiln_sql *sql)
     kiln_status rc;
 
     SQL_REQUIRE(sql, sql->remote == NULL && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0);
-    if (sql->external || !sqlite3_get_autocommit(sql->sqlite))
+    if (sql_is_external(sql) || !sqlite3_get_autocommit(sql->sqlite))
         return sql_fail(sql, KILN_INVALID, "cannot VACUUM from within a transaction%s",
-                        sql->external ? "; run it alone, outside of one" : "");
+                        sql_is_external(sql) ? "; run it alone, outside of one" : "");
     sql_idle(sql);
     if (sql->txn != NULL)
         return sql_fail(sql, KILN_INVALID, "cannot VACUUM - SQL statements in progress");

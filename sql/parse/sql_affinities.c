@@ -69,7 +69,7 @@ has_numeric_texts(const kiln_sql *sql)
         for (uint32_t i = 0; i < sql->tables[t]->column_count; i++)
             if (sql_type_of(sql->tables[t], (int)i) == SQL_NUMERIC)
                 return true;
-    return sql->has_native_names || !sql->owns_sqlite;
+    return sql_has_native_names(sql) || !sql->owns_sqlite;
 }
 
 const struct sql_node *

@@ -159,7 +159,7 @@ static bool
 may_apply(kiln_sql *sql, const struct sql_tree *tree)
 {
     /* A temporary or attached table may hide one that a view names. */
-    if (sql->has_native_names || sql->has_partial_tables || !sql_tree_only_reads(tree))
+    if (sql_has_native_names(sql) || sql->has_partial_tables || !sql_tree_only_reads(tree))
         return false;
     SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE))
         if (source->name.size == 0 || sql_table_of_token(sql, source->name) == NULL)

@@ -382,7 +382,7 @@ view_find(struct sql_tracer *tracer, const struct sql_source *source, const char
         *text_out = stored->text;
         return KILN_OK;
     }
-    if (in_temp && (has_own || sql->has_native_names))
+    if (in_temp && (has_own || sql_has_native_names(sql)))
         rc = names_ask(tracer, sqlite3_mprintf(query, "temp", name), 0, &texts);
     if (rc == KILN_OK && in_main && has_own)
         rc = names_ask(tracer, sqlite3_mprintf(query, "main", name), 0, &texts);

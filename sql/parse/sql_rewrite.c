@@ -74,7 +74,7 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return sql_fail(sql, KILN_INVALID,
                         "an UPDATE with FROM cannot have a LIMIT or an ORDER BY; "
                         "select the keys in a subquery");
-    if (source->schema.size == 0 && sql->has_attached && !must_stay_bare(sql, source))
+    if (source->schema.size == 0 && sql_has_attached(sql) && !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));
     sql->has_index_hints |= indexed != NULL;

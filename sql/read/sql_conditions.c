@@ -259,10 +259,14 @@ is_number(const kiln_datum *datum)
 bool
 sql_names_view(kiln_sql *sql, const char *text)
 {
-    for (uint32_t i = 0; i < sql->object_count; i++)
-        if (sql->objects[i]->type == SQL_VIEW && sql_mentions(text, sql->objects[i]->name))
+    char name[SQL_NAME_BYTES];
+
+    if (sql_has_native_names(sql) || sql->object_count == 0)
+        return sql_has_native_names(sql);
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_name(at, name) && sql_object_find(sql, SQL_VIEW, name) != NULL)
             return true;
-    return sql->has_native_names;
+    return false;
 }
 
 /* A WITH clause, a subquery in FROM or an alias can give a column another name. */
@@ -512,7 +516,7 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
         (sqlite3_value_frombind(value) && (!condition->casts || type == KILN_DATETIME)))
         return rc;
     if (type == KILN_DATETIME && !condition->literal && sqlite3_value_type(value) <= SQLITE_FLOAT &&
-        (sql->cursor_count > 1 || sql->has_native_names))
+        (sql->cursor_count > 1 || sql_has_native_names(sql)))
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "cannot compare date-time column %s.%s with a number that may come from "
                         "a column; use CAST(... AS TEXT)",

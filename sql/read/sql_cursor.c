@@ -527,8 +527,10 @@ plan_leave(struct cursor *cursor)
     if (cursor->plan != NULL) {
         /* Inside BEGIN or a subquery, a short lookup is likely to be repeated on this snapshot. */
         const kiln_sql *sql = cursor->sql;
-        bool again = run_end(cursor) && !sql->writes && cursor->plan->choice.order_count == 0 &&
-                     (sql->pinned || (sql->cursor_count > 1 && !sql->external));
+        bool again =
+            run_end(cursor) && sql->txn_state != SQL_TXN_WRITER &&
+            cursor->plan->choice.order_count == 0 &&
+            (sql->txn_state == SQL_TXN_PINNED || (sql->cursor_count > 1 && !sql_is_external(sql)));
         sql_plan_return(cursor->plan, !again);
     }
     if (cursor->has_checks || cursor->checks.items != NULL)

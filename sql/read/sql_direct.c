@@ -370,9 +370,9 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
             return false;
         }
     }
-    if (sql->pinned && sql_misses_are_watched()) /* only a cursor reports them */
+    if (sql->txn_state != SQL_TXN_FREE && sql_misses_are_watched()) /* only a cursor reports them */
         return false;
-    if (sql->has_temp_names || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
+    if (sql_has_temp_names(sql) || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
     bool ready = !sql_direct_is_stale(direct) && (direct->query != NULL || query_compile(direct));
     if (ready)
@@ -534,7 +534,7 @@ sql_direct_end(struct sql_direct *direct)
     SQL_ASSERT(sql->cursor_count > 0 && direct->query != NULL);
     /* Inside BEGIN, a short run is likely to be repeated on the same snapshot. */
     direct->was_short = direct->rows.last != 0 && direct->delivered < SHORT_RUN_ROWS;
-    if (!sql->pinned || sql->writes || !direct->was_short)
+    if (sql->txn_state != SQL_TXN_PINNED || !direct->was_short)
         kiln_query_stop(direct->query);
     sql_cursor_end(sql);
 }

@@ -105,6 +105,17 @@ sql_conversions_note(const struct sql_table *table, uint64_t used)
     table->sql->converting_plans += converts;
 }
 
+/* Only EXPLAIN shows the plan for a lookup by id, and its cost is known. */
+static bool
+needs_estimate(const struct sql_offer *offer)
+{
+    const char *text = sql_text_compiled(offer->table->sql);
+
+    if (!finds_by_id(offer) || offer->choice.order_count > 0)
+        return true;
+    return text == NULL || sql_token_is(sql_token_at(text), "EXPLAIN");
+}
+
 static int
 best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
 {
@@ -126,7 +137,8 @@ best_index(sqlite3_vtab *vtab, sqlite3_index_info *info, uint64_t used)
     SQL_TRY(sql_read(table->sql));
     SQL_TRY(sql_offer_index_choose(&offer));
     planned_rows_note(table);
-    rc = sql_offer_order_decide(&offer);
+    if (needs_estimate(&offer))
+        rc = sql_offer_order_decide(&offer);
     /* The dictionary has changed, and xOpen will have the statement compiled again. */
     if ((rc == KILN_NOTFOUND || rc == KILN_CONSTRAINT) && offer.text == NULL) {
         offer.rows = offer.cost = 1e6;

@@ -62,7 +62,7 @@ sql_far_times_notice(kiln_sql *sql)
 
     /* The program's own transaction may have changed under one id. */
     if (!sql->far_times.are_excluded ||
-        (!sql->external && sql->far_times.checked_id == kiln_txn_id(sql->txn)))
+        (!sql_is_external(sql) && sql->far_times.checked_id == kiln_txn_id(sql->txn)))
         return false;
     for (size_t t = 0; t < sql->table_count; t++) {
         struct sql_table *table = sql->tables[t];
@@ -74,7 +74,7 @@ sql_far_times_notice(kiln_sql *sql)
             }
         }
     }
-    sql->far_times.checked_id = sql->external ? 0 : kiln_txn_id(sql->txn);
+    sql->far_times.checked_id = sql_is_external(sql) ? 0 : kiln_txn_id(sql->txn);
     if (is_lost)
         sql_statements_expire(sql);
     return is_lost;

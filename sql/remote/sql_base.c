@@ -26,13 +26,13 @@ sql_base_read(kiln_sql *base, kiln_txn **txn_out)
 {
     kiln_status rc = sql_join(base);
 
-    SQL_REQUIRE(base,
-                !sqlite3_get_autocommit(base->sqlite) && !base->writes && base->cursor_count == 0);
-    base->pinned = false;
+    SQL_REQUIRE(base, !sqlite3_get_autocommit(base->sqlite) && base->txn_state != SQL_TXN_WRITER &&
+                          base->cursor_count == 0);
+    sql_pin(base, false);
     sql_idle(base);
     if (rc == KILN_OK)
         rc = sql_read(base);
-    base->pinned = rc == KILN_OK;
+    sql_pin(base, rc == KILN_OK);
     if (rc == KILN_OK)
         rc = sql_read_note(base, 0);
     *txn_out = base->txn;
@@ -42,9 +42,9 @@ sql_base_read(kiln_sql *base, kiln_txn **txn_out)
 kiln_status
 sql_base_lock(kiln_sql *base, kiln_txn **txn_out)
 {
-    base->pinned = false;
+    sql_pin(base, false);
     kiln_status rc = sql_writer_join(base);
-    base->pinned = !base->writes;
+    sql_pin(base, true);
     *txn_out = base->txn;
     return rc;
 }
@@ -74,7 +74,8 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id,
     int64_t sequence;
     kiln_status rc;
 
-    SQL_REQUIRE(base, base->writes && own != NULL && table != NULL && (existed || record != NULL));
+    SQL_REQUIRE(base, base->txn_state == SQL_TXN_WRITER && own != NULL && table != NULL &&
+                          (existed || record != NULL));
     SQL_TRY(sql_before_write(base));
     base->epoch++;
     const bool was_exempt = kiln_txn_exempt(base->txn, true);

@@ -58,7 +58,7 @@ sql_schema_has(kiln_sql *sql, const char *schema, const char *name)
 bool
 sql_name_is_native(kiln_sql *sql, const char *name)
 {
-    if (sql->owns_sqlite && !sql->has_native_names)
+    if (sql->owns_sqlite && !sql_has_native_names(sql))
         return false;
     if ((!sql->owns_sqlite || sql_table_find(sql, name) == NULL) &&
         sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,

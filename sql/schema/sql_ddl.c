@@ -586,7 +586,7 @@ sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *contex
 
     if (rc != KILN_OK)
         return rc;
-    sql->no_base |= outermost && !sql->external;
+    sql->no_base |= outermost && !sql_is_external(sql);
     SQL_TRY(sql_join(sql));
     SQL_TRY(sql_writer_begin(sql));
     SQL_TRY(sql_before_write(sql));
@@ -630,10 +630,10 @@ is_native(const struct ddl *ddl)
         return false;
     if (ddl->action != DROP_INDEX && ddl->action != DROP_OBJECT)
         return sql_name_is_native(ddl->sql, ddl->table);
-    if (!ddl->sql->has_native_names)
+    if (!sql_has_native_names(ddl->sql))
         return false;
     kiln_index_info own;
-    if (ddl->sql->has_attached && ddl->action == DROP_INDEX &&
+    if (sql_has_attached(ddl->sql) && ddl->action == DROP_INDEX &&
         sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
         return false;
     const bool is_stored =
@@ -674,7 +674,7 @@ native_run(const struct ddl *ddl)
 
     if (triggers_own_table(ddl))
         return sql_fail(sql, KILN_INVALID, "cannot create triggers on virtual tables");
-    sql->has_native_names = sql->has_temp_names = true;
+    sql->native_names |= SQL_NATIVE_TEMP;
     /* A compiled write must find its table again if that gets hidden, or appears again. */
     if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
         sql->stamp_known = false;
@@ -712,7 +712,7 @@ ddl_route(struct ddl *ddl)
     bool is_done = false;
     kiln_status rc = KILN_OK;
 
-    if (sql->has_attached) /* kiln's names come before attached ones */
+    if (sql_has_attached(sql)) /* kiln's names come before attached ones */
         SQL_TRY(sql_refresh(sql));
     if (is_native(ddl))
         return native_run(ddl);

@@ -76,7 +76,7 @@ provisional_complete(kiln_sql *sql, struct sql_index_build *build)
 static bool
 may_build_apart(kiln_sql *sql, const char *name)
 {
-    if (!sqlite3_get_autocommit(sql->sqlite) || sql->external || sql->cursor_count > 0)
+    if (!sqlite3_get_autocommit(sql->sqlite) || sql_is_external(sql) || sql->cursor_count > 0)
         return false;
     if (sql_refresh(sql) != KILN_OK) {
         sql->status = KILN_OK; /* the statement meets it again */

@@ -126,10 +126,10 @@ users_outdate(kiln_sql *sql, const struct sql_object *object)
     sql_rules_drop(sql);
     if (table != NULL)
         sql_table_outdate(table);
-    if (object->type == SQL_VIEW)
-        sql_views_note(sql, object->name);
-    if (object->type >= SQL_TRIGGER)
+    if (object->type >= SQL_TRIGGER) {
+        sql_views_note_object(sql, object);
         (void)sql_paths_note(sql, object->text);
+    }
 }
 
 static void

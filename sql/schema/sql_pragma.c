@@ -136,7 +136,7 @@ index_fill(struct sql_scan *scan)
 {
     const char *name = scan->argument != NULL ? scan->argument : "";
     kiln_sql *sql = scan->sql;
-    bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql->has_temp_names;
+    bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql_has_temp_names(sql);
     bool is_done = false;
     char table[SQL_NAME_BYTES];
     kiln_index_info index;
@@ -522,8 +522,9 @@ synchronous_set(kiln_sql *sql, const char *text)
     if (rc == KILN_OK) {
         const int level = sql_ask(sql, "PRAGMA synchronous");
 
-        sql->syncs_fully = level >= FULL;
-        sql->syncs_rarely = sql_has_file_defaults(sql) && level >= 0 && level < FULL;
+        sql->syncing = level >= FULL ? SQL_SYNCS_FULLY : SQL_SYNCS_AS_OPENED;
+        if (sql_has_file_defaults(sql) && level >= 0 && level < FULL)
+            sql->syncing = SQL_SYNCS_RARELY;
     }
     return rc;
 }
@@ -565,7 +566,7 @@ sql_pragma_set(kiln_sql *sql, const char *text)
             sql_pragma_integer(pragma.value) == 1 || sqlite3_stricmp(pragma.value, "FULL") == 0;
     if (!is_named(&pragma, "foreign_keys")) /* a property */
         return KILN_OK;
-    if (sql->external && sql->savepoint_count == 0)
+    if (sql_is_external(sql) && sql->savepoint_count == 0)
         SQL_TRY(sql_run(sql, sql->sqlite, "COMMIT"));
     if (sqlite3_get_autocommit(sql->sqlite)) {
         int enforces = 0;

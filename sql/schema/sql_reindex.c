@@ -166,7 +166,7 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     struct sql_table *table = NULL;
     char name[SQL_NAME_BYTES];
     bool is_own = !in_main && at.kind == SQL_END;
-    kiln_status rc = is_own && sql->has_attached ? attached_analyze(sql) : KILN_OK;
+    kiln_status rc = is_own && sql_has_attached(sql) ? attached_analyze(sql) : KILN_OK;
 
     if (rc == KILN_OK && sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
         is_own = !in_main && sqlite3_stricmp(name, "main") == 0;
@@ -179,7 +179,7 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     }
     SQL_TRY(rc);
     if (!is_own) {
-        sql->has_native_names = true; /* SQLite creates its table of statistics */
+        sql->native_names |= SQL_NATIVE_STATISTICS;
         rc = sql_run(sql, sql->sqlite, text);
     } else if (sql_has_file_defaults(sql)) {
         rc = sql_atomically(sql, statistics_gather, &request);
@@ -209,7 +209,7 @@ sql_reindex_or_analyze(kiln_sql *sql, const char *text)
         if (table == NULL)
             SQL_TRY(sql_transform_find(sql, name, &transform));
     }
-    if (table == NULL && (sql->has_native_names || (!all && transform == 0)))
+    if (table == NULL && (sql_has_native_names(sql) || (!all && transform == 0)))
         SQL_TRY(sql_run(sql, sql->sqlite, text));
     if ((table == NULL && !all) || sql->remote != NULL)
         goto out;

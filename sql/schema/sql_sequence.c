@@ -100,7 +100,7 @@ sql_sequence_set(struct sql_table *table, int64_t key)
         sql->unsaved = table;
     }
     table->sequence = key;
-    if (sql->external) /* the program may commit at any time */
+    if (sql_is_external(sql)) /* the program may commit at any time */
         rc = sql_sequence_save(sql);
 out:
     return rc;

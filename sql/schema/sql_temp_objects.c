@@ -211,8 +211,6 @@ sql_temp_objects_restore(kiln_sql *sql)
 void
 sql_temp_objects_doubt(kiln_sql *sql)
 {
-    if (!sql->has_views) /* the stored views have not been listed */
-        sql->views_generation = sql->generation - 1;
     sql->has_views = sql->views_uncommitted = true;
     sql->views_known = false;
 }

@@ -4,7 +4,8 @@
  *
  * A copy depends on the view's text, its triggers, and the corrections that the types and indexes
  * of its tables require.  Finding the corrections is costly.  It is repeated only for a view that
- * names a changed table or view, directly or through other views.
+ * names a changed table or view, directly or through other views.  A change of a name that no view
+ * has had costs nothing.
  */
 #include "sql/parse/sql_index_use.h"
 #include "sql/parse/sql_rowids.h"
@@ -42,13 +43,40 @@ change_add(struct sql_views *views, uint64_t hash)
     views->change_count += views->change_count <= SQL_VIEW_CHANGES_MAX;
 }
 
+static void
+name_add(struct sql_views *views, uint64_t hash)
+{
+    views->names[hash % SQL_VIEW_NAME_BITS / 8] |= (uint8_t)(1 << hash % 8);
+}
+
+static bool
+may_have_name(const struct sql_views *views, uint64_t hash)
+{
+    return (views->names[hash % SQL_VIEW_NAME_BITS / 8] >> hash % 8 & 1) != 0;
+}
+
 void
 sql_views_note(kiln_sql *sql, const char *name)
 {
-    if (sql->views != NULL && name != NULL)
-        change_add(sql->views, sql_name_hash(name));
-    else if (sql->views != NULL)
-        sql->views->change_count = SQL_VIEW_CHANGES_MAX + 1;
+    struct sql_views *views = sql->views;
+
+    if (views == NULL || (name != NULL && !may_have_name(views, sql_name_hash(name))))
+        return;
+    views->is_current = false;
+    if (name != NULL)
+        change_add(views, sql_name_hash(name));
+    else
+        views->change_count = SQL_VIEW_CHANGES_MAX + 1;
+}
+
+void
+sql_views_note_object(kiln_sql *sql, const struct sql_object *object)
+{
+    if (sql->views == NULL)
+        return;
+    sql->views->is_current = false;
+    if (object->type == SQL_VIEW)
+        change_add(sql->views, sql_name_hash(object->name));
 }
 
 /* The search begins at *next_inout, because the list has about the order of the objects. */
@@ -82,6 +110,7 @@ names_read(kiln_sql *sql, struct sql_view *view)
             continue;
         SQL_TRY(sql_grow(sql, (void *)&view->names, sizeof(uint64_t), view->name_count, &capacity));
         view->names[view->name_count++] = sql_name_hash(name);
+        name_add(sql->views, sql_name_hash(name));
     }
 out:
     return rc;
@@ -190,9 +219,15 @@ sql_views_list(kiln_sql *sql)
         views->items[i].object = NULL;
         views->items[i].wanted = 0;
     }
-    for (uint32_t i = 0; i < sql->object_count; i++)
-        if (sql->objects[i]->type == SQL_VIEW && sql_table_find(sql, sql->objects[i]->name) == NULL)
-            SQL_TRY(object_list(sql, sql->objects[i], &next));
+    for (uint32_t i = 0; i < sql->object_count; i++) {
+        const struct sql_object *object = sql->objects[i];
+
+        if (object->type != SQL_VIEW)
+            continue;
+        name_add(views, sql_name_hash(object->name)); /* a table of that name hides it */
+        if (sql_table_find(sql, object->name) == NULL)
+            SQL_TRY(object_list(sql, object, &next));
+    }
     views_prune(views);
     changes_spread(views);
     views->corrections = 0;
@@ -211,6 +246,7 @@ sql_views_list(kiln_sql *sql)
         if (view != NULL && view->object != NULL)
             view->wanted = sql_hash_add(view->wanted, object->text) | 1;
     }
+    views->is_current = true;
 out:
     return rc;
 }

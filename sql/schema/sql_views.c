@@ -383,18 +383,24 @@ sql_views_install(kiln_sql *sql)
         return KILN_OK;
     if (!sql->owns_sqlite)
         names_reserve(sql);
-    if (sql->has_views && sql->views_generation != sql->generation &&
-        (rc = sql_views_list(sql)) != KILN_OK)
-        return rc;
-    int64_t wanted = signature_of(sql), found = sql->has_views ? marker_ask(sql) : wanted;
+    const bool has_changed = sql->has_views && (sql->views == NULL || !sql->views->is_current);
+
+    if (has_changed) {
+        if ((rc = sql_views_list(sql)) != KILN_OK)
+            return rc;
+        sql->views->signature = signature_of(sql);
+    }
+    const int64_t wanted = sql->has_views ? sql->views->signature : 0;
+    const int64_t found = sql->has_views ? marker_ask(sql) : wanted;
+
     sql->internal = true;
     sql->stepped = sql->innermost = NULL;
-    if (sql->views_generation != sql->generation && (sql->has_views || sql->has_native_names))
+    if (has_changed || (sql_has_native_names(sql) && sql->views_generation != sql->generation))
         columns_forget(sql);
     sql->views_generation = sql->generation;
     if (found != wanted)
         rc = copies_renew(sql, found, wanted);
-    if (rc == KILN_OK && sql->has_views && sql->has_temp_names && sql->owns_sqlite)
+    if (rc == KILN_OK && sql->has_views && sql_has_temp_names(sql) && sql->owns_sqlite)
         rc = sql_temp_objects_renew(sql);
     sql->internal = false;
     sql->stepped = stepped;

@@ -34,9 +34,9 @@ is_deferred(const struct sql_reference *reference)
 {
     kiln_sql *sql = reference->child->sql;
 
-    if (sql->isolates_row)
+    if (sql->loading == SQL_LOADS_ISOLATED_ROW)
         return false;
-    if (sql->is_loading && reference->parent == reference->child)
+    if (sql->loading != SQL_LOADS_NOTHING && reference->parent == reference->child)
         return true;
     return reference->deferred || defers_all(sql);
 }

@@ -402,7 +402,7 @@ sql_audit(kiln_sql *sql, const struct sql_audit_reports *reports)
     struct audit audit = {.sql = sql, .reports = reports};
     kiln_status rc;
 
-    SQL_REQUIRE(sql, sql->external && sql->remote == NULL);
+    SQL_REQUIRE(sql, sql_is_external(sql) && sql->remote == NULL);
     SQL_TRY(declarations_audit(&audit));
     SQL_TRY(sql_objects_visit(sql, object_audit, &audit));
     sql->depth++; /* the nested queries must keep the tables and their rules */

@@ -327,7 +327,8 @@ sql_direct_write_applies(const struct sql_write *write)
     const kiln_sql *sql = write->sql;
 
     return write->is_direct && sql->depth == 0 && !sql->guarded && sql->remote == NULL &&
-           !sql->has_native_names && !sql->has_query_only && !sqlite3_get_autocommit(sql->sqlite);
+           !sql_has_native_names(sql) && !sql->has_query_only &&
+           !sqlite3_get_autocommit(sql->sqlite);
 }
 
 bool
@@ -341,7 +342,7 @@ sql_direct_write_run(struct sql_write *write, kiln_status *rc_out)
                           .mode = write->mode,
                           .items = write->values.items,
                           .given = write->given};
-    const bool may_write = sql->writes || sql->external;
+    const bool may_write = sql_may_write(sql);
     uint32_t records_used = sql->writing->records_used;
     uint64_t stamp;
 

@@ -123,7 +123,7 @@ may_read(const kiln_sql *sql, const struct sql_node *clause, const struct sql_ta
     SQL_EACH_NODE (source, clause, TREE_BIT(TREE_SOURCE)) {
         if (!sql_token_name(source->name, name))
             continue;
-        if (sql->has_native_names || sqlite3_strnicmp(name, "kiln_", 5) == 0)
+        if (sql_has_native_names(sql) || sqlite3_strnicmp(name, "kiln_", 5) == 0)
             return true;
         if (sql_object_find(sql, SQL_VIEW, name) != NULL)
             return true;

@@ -490,10 +490,9 @@ statement_run(struct sql_load *load, enum verb verb, kiln_datum rowid, uint64_t 
         return sql_kiln(load->sql, load->runner.run(load->runner.context, statement->text,
                                                     load->values, count, changes_out));
     SQL_TRY(kiln_sql_start(statement->compiled, load->values, count));
-    load->sql->is_loading = true;
-    load->sql->isolates_row = load->isolates;
+    load->sql->loading = load->isolates ? SQL_LOADS_ISOLATED_ROW : SQL_LOADS_ROW;
     rc = kiln_sql_step(statement->compiled, NULL);
-    load->sql->is_loading = load->sql->isolates_row = false;
+    load->sql->loading = SQL_LOADS_NOTHING;
     rc = rc == KILN_NOTFOUND ? KILN_OK : rc;
     *changes_out = kiln_sql_changes(statement->compiled);
 out:

@@ -442,7 +442,8 @@ sql_row_violates(struct sql_row *row, int action)
 {
     kiln_sql *sql = row->sql;
 
-    if ((action == SQLITE_FAIL || action == SQLITE_ROLLBACK) && !sql->isolates_row)
+    if ((action == SQLITE_FAIL || action == SQLITE_ROLLBACK) &&
+        sql->loading != SQL_LOADS_ISOLATED_ROW)
         sql->action = action;
     if (action == SQLITE_IGNORE) {
         row->skipped = true;

@@ -190,7 +190,7 @@ sql_write_execute(struct sql_write *write)
         sql_temp_triggers_forget(sql);
     if (!is_direct)
         rc = statement_guard(write);
-    else if (!sql->joined || !(sql->writes || sql->external))
+    else if (!sql->joined || !sql_may_write(sql))
         rc = writer_join(write);
     sql->stepped = is_direct ? NULL : write->main;
     if (rc == KILN_OK)

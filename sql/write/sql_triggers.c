@@ -467,7 +467,7 @@ step_recheck(const struct sql_write *step)
 {
     if (sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, false) == 0)
         return KILN_OK;
-    kiln_status rc = !step->sql->has_native_names
+    kiln_status rc = !sql_has_native_names(step->sql)
                          ? KILN_OK
                          : sql_stored_text_check(step->sql, sqlite3_sql(step->main));
     (void)sqlite3_stmt_status(step->main, SQLITE_STMTSTATUS_REPREPARE, rc == KILN_OK);
@@ -580,7 +580,7 @@ raise_function(sqlite3_context *context, int argc, sqlite3_value **argv)
     const unsigned char *message = argc > 1 ? sqlite3_value_text(argv[1]) : NULL;
     int action = sql->depth > 0 && argc > 0 ? sqlite3_value_int(argv[0]) : SQLITE_ABORT;
 
-    if (sql->isolates_row && action != SQLITE_IGNORE)
+    if (sql->loading == SQL_LOADS_ISOLATED_ROW && action != SQLITE_IGNORE)
         action = SQLITE_ABORT;
     (void)sql_violation(sql, SQLITE_CONSTRAINT_TRIGGER, action != SQLITE_ABORT ? action : 0, "%s",
                         message != NULL ? (const char *)message : "");

@@ -18,7 +18,7 @@ sql_row_guard(struct sql_row *row)
 {
     kiln_sql *sql = row->sql;
 
-    if (sql->guarded || (!sql->external && sqlite3_get_autocommit(sql->sqlite)))
+    if (sql->guarded || (!sql_is_external(sql) && sqlite3_get_autocommit(sql->sqlite)))
         return KILN_OK;
     sql->writing->row_guarded = true;
     return sql_guard_begin(sql);
@@ -98,8 +98,7 @@ record_store(struct sql_row *row)
     uint64_t previous = row->old_id != 0 ? row->old_id : row->replaced;
     kiln_status rc;
 
-    SQL_REQUIRE(table->sql,
-                txn != NULL && (row->sql->writes || row->sql->external) && !row->skipped);
+    SQL_REQUIRE(table->sql, txn != NULL && sql_may_write(row->sql) && !row->skipped);
     if (row->sql->unstored != NULL)
         return sql_kiln(row->sql, kiln_record_copy(row->sql->unstored, row->record));
     if (previous != 0 && previous != row->id &&
