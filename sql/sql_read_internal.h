@@ -229,7 +229,9 @@ enum {
 
 /* What xBestIndex has decided. */
 struct sql_choice {
-    uint64_t used;     /* sqlite3_index_info.colUsed */
+    uint64_t used; /* sqlite3_index_info.colUsed */
+    uint64_t
+        unnamed; /* bit n: none of the last bit's columns whose number is n modulo 64 is read */
     uint64_t outlined; /* those of them whose large values are not read */
     uint32_t flags;
     uint32_t condition_count, order_count;

@@ -104,6 +104,23 @@ uses_collect(const struct sql_table *table, const struct sql_tree *tree, struct 
     choice->outlined = outlined;
 }
 
+static uint64_t
+unnamed_find(const struct sql_table *table, const struct sql_tree *tree)
+{
+    char name[SQL_NAME_BYTES];
+    uint64_t named = table->key_column >= 0 ? UINT64_C(1) << table->key_column % 64 : 0;
+
+    if (reads_unnamed(tree) || sql_names_view(table->sql, tree->text))
+        return 0;
+    SQL_EACH_NODE (value, tree->root, TREE_BIT(TREE_COLUMN)) {
+        const int number = sql_token_name(value->name, name) ? sql_column_find(table, name) : -1;
+
+        if (number >= OUTLINED_COLUMNS_MAX)
+            named |= UINT64_C(1) << number % 64;
+    }
+    return ~named;
+}
+
 /* A nested statement that SQLite compiles again would be taken for the outer one. */
 void
 sql_outlines_choose(const struct sql_table *table, struct sql_choice *choice)
@@ -115,5 +132,7 @@ sql_outlines_choose(const struct sql_table *table, struct sql_choice *choice)
 
     if (tree != NULL)
         uses_collect(table, tree, choice);
+    if (tree != NULL && choice->used >> OUTLINED_COLUMNS_MAX != 0)
+        choice->unnamed = unnamed_find(table, tree);
     sql_tree_release(tree);
 }

@@ -183,6 +183,20 @@ uses_only_searched(const struct sql_choice *choice)
     return (choice->used & ~searched) == 0;
 }
 
+/* A hash join needs the columns of its conditions, which a hint may have put there. */
+static bool
+is_used(const struct sql_choice *choice, int column)
+{
+    if (column < SQL_LAST_USED_BIT)
+        return (choice->used >> column & 1) != 0;
+    if (choice->used >> SQL_LAST_USED_BIT == 0)
+        return false;
+    for (uint32_t i = 0; i < choice->condition_count; i++)
+        if (choice->conditions[i].column == column)
+            return true;
+    return (choice->unnamed >> column % 64 & 1) == 0;
+}
+
 /* The keys of a grouping come first.  A JSON column is read from its record on demand. */
 kiln_status
 sql_plan_columns_select(struct sql_plan *plan)
@@ -204,8 +218,8 @@ sql_plan_columns_select(struct sql_plan *plan)
     if (uses_only_searched(choice))
         return KILN_OK;
     for (uint32_t i = 0; i < table->column_count; i++)
-        if ((choice->used >> (i < SQL_LAST_USED_BIT ? i : SQL_LAST_USED_BIT) & 1) != 0 &&
-            plan->slots[i] < 0 && !sql_column_is_json(&table->columns[i]))
+        if (is_used(choice, (int)i) && plan->slots[i] < 0 &&
+            !sql_column_is_json(&table->columns[i]))
             column_select(plan, (int)i);
     return KILN_OK;
 }
@@ -236,8 +250,10 @@ sql_choice_write(const struct sql_choice *choice, sqlite3_str *text)
                             relation_of(&choice->conditions[i]), kind_of(&choice->conditions[i]));
     for (uint32_t i = 0; i < choice->order_count; i++)
         sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
-    if (choice->outlined != 0 || choice->index != 0)
+    if (choice->outlined != 0 || choice->index != 0 || choice->unnamed != 0)
         sqlite3_str_appendf(text, " %llx %x", (unsigned long long)choice->outlined, choice->index);
+    if (choice->unnamed != 0)
+        sqlite3_str_appendf(text, " %llx", (unsigned long long)choice->unnamed);
     sqlite3_str_appendall(text, "]");
 }
 
@@ -282,6 +298,7 @@ choice_read(kiln_sql *sql, char *at, struct sql_choice *choice)
         choice->order[i] = (int)number_read(&at) - 1;
     choice->outlined = *at == ' ' ? number_read(&at) : 0;
     choice->index = *at == ' ' ? (kiln_index)number_read(&at) : 0;
+    choice->unnamed = *at == ' ' ? number_read(&at) : 0;
     return KILN_OK;
 }
 

@@ -544,7 +544,10 @@ trigger_applies(const struct sql_routine *trigger, const struct sql_row *row,
         return true;
     SQL_EACH_CHILD (at, trigger->columns) {
         int column = sql_token_name(at->name, name) ? sql_column_find(row->table, name) : -1;
-        if (column >= 0 && sql_row_names(row, column))
+        const bool moves =
+            sql_table_has_rowid_named(row->table, at->name) && row->id != row->old_id;
+
+        if (column >= 0 ? sql_row_names(row, column) : moves)
             return true;
     }
     return false;

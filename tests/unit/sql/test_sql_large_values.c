@@ -178,6 +178,32 @@ results_equal_those_of_native_tables(void)
     session_close();
 }
 
+/* SQLite reports all columns after the 63rd as one. */
+static void
+late_columns_are_read_one_by_one(void)
+{
+    sqlite3_str *create = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendall(create, "CREATE TABLE t(");
+    for (int i = 0; i < 140; i++)
+        sqlite3_str_appendf(create, "c%d INT DEFAULT %d, ", i, i);
+    sqlite3_str_appendall(create, "content BLOB); CREATE VIEW v AS SELECT c99 AS n FROM t;" NUMBERS
+                                  "INSERT INTO t(c70, content) SELECT i, zeroblob(1 << 20) FROM n");
+    session_open("late", false);
+    CHECK_STR(ask(sql, sqlite3_str_value(create)), "");
+    session_close();
+    session_open("late", false);
+    const uint64_t before = bytes_read();
+
+    CHECK_STR(ask(sql, "SELECT sum(c70), max(c139), min(c1) FROM t WHERE c63 > 0"), "36|139|1");
+    CHECK_STR(ask(sql, "SELECT sum(a.c100) FROM t a JOIN t b ON a.c70 = b.c70 + 1"), "700");
+    CHECK(bytes_read() - before < VALUE_BYTES);
+    CHECK_STR(ask(sql, "SELECT sum(n) FROM v; SELECT c120 FROM (SELECT * FROM t) LIMIT 1"),
+              "792;120");
+    sqlite3_free(sqlite3_str_finish(create));
+    session_close();
+}
+
 /* SQL samples the records of a container without a declaration, to find its columns. */
 static void
 columns_are_inferred_without_the_values(void)
@@ -266,5 +292,6 @@ selected_fields_equal_those_of_the_whole(void)
 }
 
 TEST_MAIN("sql_large_values", TEST(other_columns_cost_few_pages),
-          TEST(results_equal_those_of_native_tables), TEST(columns_are_inferred_without_the_values),
+          TEST(results_equal_those_of_native_tables), TEST(late_columns_are_read_one_by_one),
+          TEST(columns_are_inferred_without_the_values),
           TEST(selected_fields_equal_those_of_the_whole))
