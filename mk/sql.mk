@@ -6,7 +6,7 @@ SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
 SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
 SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
-                     $(filter-out %/sql_audit.c %/sql_classify.c %/sql_direct.c %/sql_enforcer.c sql/attach/% sql/django/% %/sql_guard.c %/sql_load.c %/sql_partitions.c %/sql_places.c %/sql_reuse.c %/sql_savepoints.c %/sql_session.c %/sql_state.c %/sql_switches.c %/sql_statement.c %/sql_temp.c %/sql_traits.c %/sql_words.c,$(SQL_ALL_SRC)))
+                     $(filter-out %/sql_audit.c %/sql_classify.c %/sql_direct.c %/sql_enforcer.c sql/attach/% sql/django/% %/sql_guard.c %/sql_load.c %/sql_partitions.c %/sql_places.c %/sql_reuse.c %/sql_savepoints.c %/sql_session.c %/sql_state.c %/sql_switches.c %/sql_statement.c %/sql_step.c %/sql_temp.c %/sql_traits.c %/sql_words.c,$(SQL_ALL_SRC)))
 SQL_LIBS      := -lsqlite3 -lm
 LIBS_AS_NEEDED += $(SQL_LIBS)
 SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a

@@ -17,7 +17,7 @@ SQLITE_EXTENSION_INIT3
 
 #define SQL_TIME_COLLATION "kiln_time"
 
-/* ---- sql_lexer.c; parse/sql_tree.h has the parser -------------------------------------------- */
+/* ---- sql_lexer.c; syntax/sql_tree.h has the parser -------------------------------------------- */
 
 enum sql_token_kind { SQL_END, SQL_WORD, SQL_QUOTED, SQL_OTHER };
 struct sql_token {
@@ -50,6 +50,14 @@ sql_token_is(struct sql_token token, const char *word)
 {
     return token.size > 0 && (token.text[0] | 0x20) == (word[0] | 0x20) &&
            token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+}
+
+static inline bool
+sql_is_among(const char *name, const char *const *names)
+{
+    while (*names != NULL && sqlite3_stricmp(name, *names) != 0)
+        names++;
+    return *names != NULL;
 }
 
 /* Is it one of these keywords?  The list ends with NULL. */

@@ -11,11 +11,10 @@
 #include <stdatomic.h>
 
 #include "internal/kiln_frontend.h"
-#include "sql/read/sql_tags.h"
+#include "sql/catalog/sql_tags.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_base.h"
 #include "sql/sql_partitions.h"
-#include "sql/write/sql_copies.h"
 
 #define SQL_TRY(call)                                                                              \
     do {                                                                                           \
@@ -44,12 +43,19 @@ enum {
 /* After the type of a column whose rows have scalars or arrays. */
 #define SQL_MAYBE_ARRAY " MAYBE ARRAY"
 
+/* The first text after all that look like numbers. */
+#define SQL_DIGITS_END ":"
+
+/* See sql/read/sql_unconverted.h. */
+#define SQL_WIDENED_COLLATION "kiln$bytes"
+
 /* It compares as BINARY does; sql_varying.h explains it. */
 #define SQL_DRAWN_COLLATION "kiln$drawn"
 
 struct sql_definition;
 struct sql_entries;
 struct sql_key;
+struct sql_listing;
 struct sql_object_index;
 struct sql_plan;
 struct sql_rules;
@@ -91,7 +97,7 @@ struct sql_column {
     bool in_unique;       /* it is any part of one */
     bool in_index;        /* it is a part of any index */
     uint8_t lacks;        /* see kiln_column_info; 0: it is not widened */
-    bool is_marked;       /* its declaration has that set, as in sql/schema/sql_marks.h */
+    bool is_marked;       /* its declaration has that set, as in sql/catalog/sql_marks.h */
     bool keeps_types;     /* it has SQL_ANY_MARK */
     bool lacks_far_times; /* see sql/read/sql_shown_times.h */
     struct {
@@ -124,7 +130,7 @@ struct sql_table {
     uint32_t column_count, column_capacity;
     bool inferred;             /* some columns come from the records */
     bool is_listed;            /* they are from the container's stored list, so they stay current */
-    bool is_partial;           /* see sql/schema/sql_named.h */
+    bool is_partial;           /* see sql/catalog/sql_named.h */
     bool needs_scan;           /* no later version is partial */
     bool is_full;              /* it may have more paths than columns */
     char *refusal;             /* why it is read-only; NULL: it is not */
@@ -165,6 +171,13 @@ struct sql_object {
                        marked; see sql/read/sql_foreign.h */
 };
 
+/* The shapes of the texts that a write has read; see sql/write/sql_copies.h. */
+struct sql_copies {
+    bool is_noting;  /* a write is running */
+    uint64_t *slots; /* a hash table; each has a hash, with its shapes in the lowest bits */
+    size_t count, capacity;
+};
+
 struct sql_items {
     kiln_item *items;
     size_t count, capacity;
@@ -195,7 +208,37 @@ enum sql_loading { SQL_LOADS_NOTHING, SQL_LOADS_ROW, SQL_LOADS_ISOLATED_ROW };
 /* Objects that SQLite itself stores, and whose names may hide a table of kiln. */
 enum { SQL_NATIVE_TEMP = 1, SQL_NATIVE_ATTACHED = 2, SQL_NATIVE_STATISTICS = 4 };
 
+/* The calls that lead up to a higher floor (README.md).  Each stands for the function or module
+ * whose name has sql_ in front. */
+struct sql_upcalls {
+    const sqlite3_module *table_module;
+    int (*vtab_update)(sqlite3_vtab *vtab, int argc, sqlite3_value **argv,
+                       sqlite3_int64 *rowid_out);
+    const struct sql_listing *(*listing_find)(const char *name);
+    bool (*django_register)(kiln_sql *sql, sqlite3 *sqlite); /* NULL in the extension */
+
+    /* The schema has changed. */
+    void (*plans_free)(struct sql_table *table);
+    void (*entries_free)(struct sql_table *table);
+    void (*rules_drop)(kiln_sql *sql);
+    void (*views_note)(kiln_sql *sql, const char *name);
+    void (*views_note_object)(kiln_sql *sql, const struct sql_object *object);
+    kiln_status (*views_install)(kiln_sql *sql);
+    bool (*views_differ)(kiln_sql *sql);
+    uint32_t (*text_hazards)(const char *text, uint32_t sought);
+
+    /* A statement, a transaction or the session begins or ends. */
+    bool (*far_times_notice)(kiln_sql *sql);
+    kiln_status (*writing_begin)(kiln_sql *sql);
+    bool (*is_writing)(const kiln_sql *sql);
+    void (*joins_free)(kiln_sql *sql);
+    kiln_status (*doubts_settle)(kiln_sql *sql, bool all);
+    void (*doubts_forget)(kiln_sql *sql, bool all);
+    void (*session_free)(kiln_sql *sql);
+};
+
 struct kiln_sql {
+    const struct sql_upcalls *upcalls;
     sqlite3 *sqlite;
     kiln_db *db;
     kiln_sql_options options;
@@ -425,6 +468,13 @@ sql_column_is_json(const struct sql_column *column)
     return column->may_repeat || sql_column_stores_json(column);
 }
 
+/* Is it visible, and one value of one field? */
+static inline bool
+sql_column_is_plain(const struct sql_column *column)
+{
+    return !column->hidden && column->path_count == 1 && !sql_column_is_json(column);
+}
+
 static inline bool
 sql_column_is_instant(const struct sql_column *column)
 {
@@ -452,7 +502,7 @@ sql_conversion_of(const struct sql_column *column)
     return column->type == KILN_DATETIME ? SQL_CONVERTS_INSTANTS : SQL_CONVERTS_NOTHING;
 }
 
-/* Does it take any value because it has had several types?  See sql/parse/sql_widened.h. */
+/* Does it take any value because it has had several types?  See sql/resolve/sql_widened.h. */
 static inline bool
 sql_column_is_widened(const struct sql_column *column)
 {
@@ -502,13 +552,13 @@ kiln_status sql_run(kiln_sql *sql, sqlite3 *sqlite, const char *text);
 /* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
 kiln_status sql_run_owned(kiln_sql *sql, sqlite3 *sqlite, char *text);
 int sql_code(kiln_status status);
-/* The result of a method of a virtual table. */
-int sql_report(sqlite3_vtab *vtab, kiln_status status);
 /* Zeroed; free it with sqlite3_free. */
 void *sql_alloc(size_t size);
 /* Makes room for count + 1 elements in the array at *array_inout. */
 kiln_status sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
                      uint32_t *capacity_inout);
+/* `rc` is the status so far.  Free *text_out with sqlite3_free, also after an error. */
+kiln_status sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out);
 kiln_status sql_copy(kiln_sql *sql, const char *text, char **copy_out);
 
 /* ---- sql_rewrite.c, sql_tuning.c ------------------------------------------------------------- */
@@ -571,6 +621,7 @@ kiln_status sql_paths_expect(kiln_sql *sql, const char *text);
 
 /* ---- sql_connection.c ------------------------------------------------------------------------ */
 
+extern const struct sql_upcalls sql_upcalls;
 /* Registers everything with the connection, which then owns the session.  After an error
  * *sql_out is not NULL if the connection still refers to the database. */
 kiln_status sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
@@ -579,10 +630,34 @@ kiln_status sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql
 void sql_random_reseed(void);
 kiln_status sql_open_fail(kiln_status status, const char *message);
 const char *sql_open_message(void);
-void sql_release(void *sql);
+
+/* ---- sql_callbacks.c ------------------------------------------------------------------------- */
+
+uint64_t sql_now_ns(void);
 /* May the statement continue?  KILN_CANCELED or KILN_TIMEOUT if not. */
 kiln_status sql_poll(kiln_sql *sql, uint64_t done, uint64_t total);
-uint64_t sql_now_ns(void);
+/* The result of a method of a virtual table. */
+int sql_report(sqlite3_vtab *vtab, kiln_status status);
+void sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc);
+void sql_release(void *sql);
+/* Each registration holds a reference to the session. */
+kiln_status sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module);
+kiln_status sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
+                                  void (*function)(sqlite3_context *, int, sqlite3_value **));
+
+/* ---- sql_texts.c ----------------------------------------------------------------------------- */
+
+/* The statement that is being compiled; NULL if it is unknown. */
+const char *sql_text_compiled(const kiln_sql *sql);
+/* May the text name a stored or temporary view? */
+bool sql_names_view(kiln_sql *sql, const char *text);
+/* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
+kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
+bool sql_trusts_schema(const kiln_sql *sql);
+/* Refuses a stored expression that calls a function which SQLite forbids in a schema. */
+kiln_status sql_stored_calls_check(kiln_sql *sql, const char *text);
+/* Refuses a stored text that would reach beyond kiln's tables in a program's own connection. */
+kiln_status sql_stored_text_check(kiln_sql *sql, const char *text);
 
 /* ---- sql_clock.c ----------------------------------------------------------------------------- */
 
@@ -657,7 +732,7 @@ kiln_status sql_refresh(kiln_sql *sql);
 void sql_statements_expire(kiln_sql *sql);
 /* Make the next sql_sync replace the table and infer its columns again. */
 void sql_table_outdate(struct sql_table *table);
-bool sql_name_is_reserved(const char *name);
+bool sql_name_is_reserved(const kiln_sql *sql, const char *name);
 /* Does this schema of SQLite's have such a table or view? */
 bool sql_schema_has(kiln_sql *sql, const char *schema, const char *name);
 /* Does the name without a schema mean a table or temporary view that SQLite itself stores? */
@@ -670,11 +745,6 @@ int sql_vtab_new(kiln_sql *sql, struct sql_table *table, const char *declaration
                  sqlite3_vtab **vtab_out);
 int sql_vtab_free(sqlite3_vtab *vtab);
 extern const sqlite3_module sql_table_module, sql_each_module;
-/* Each registration holds a reference to the session. */
-kiln_status sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module);
-kiln_status sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
-                                  void (*function)(sqlite3_context *, int, sqlite3_value **));
-void sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc);
 
 /* ---- sql_objects.c --------------------------------------------------------------------------- */
 
@@ -708,15 +778,17 @@ kiln_status sql_sequence_set(struct sql_table *table, int64_t key);
 kiln_status sql_sequence_raise(struct sql_table *table, int64_t key);
 kiln_status sql_sequence_save(kiln_sql *sql);
 void sql_sequence_forget(kiln_sql *sql);
+/* Where the connection has its copies of the stored views. */
+static inline const char *
+sql_views_schema(const kiln_sql *sql)
+{
+    return sql->owns_sqlite ? "main" : "temp";
+}
+
 /* Gives the connection the stored views.  It must not be called from a method of a table. */
 kiln_status sql_views_install(kiln_sql *sql);
 /* For a program's own connection: would sql_views_install change anything? */
 bool sql_views_differ(kiln_sql *sql);
-bool sql_trusts_schema(const kiln_sql *sql);
-/* Refuses a stored expression that calls a function which SQLite forbids in a schema. */
-kiln_status sql_stored_calls_check(kiln_sql *sql, const char *text);
-/* Refuses a stored text that would reach beyond kiln's tables in a program's own connection. */
-kiln_status sql_stored_text_check(kiln_sql *sql, const char *text);
 /* The JSON column that a name such as "doc.a.b" begins with; -1: none. */
 int sql_path_owner(const struct sql_table *table, const char *name);
 /* '$."a"."b"' for "doc.a.b", a path in the column `owner`; NULL if memory is short. */
@@ -776,17 +848,23 @@ kiln_status sql_shadow_add_indexes(const struct sql_table *table, sqlite3 *shado
 /* sql_shadow_add for each name in a text. */
 kiln_status sql_shadow_add_named(kiln_sql *sql, sqlite3 *shadow, const char *text);
 
-/* ---- sql_indexes.c --------------------------------------------------------------------------- */
+/* ---- sql_index_list.c, sql_indexes.c --------------------------------------------------------- */
 
 /* Finds an index whatever the case of its name; info_out->index is 0 if there is none.  The paths
  * of *info_out are not valid. */
 kiln_status sql_index_find(kiln_sql *sql, const char *name, kiln_index_info *info_out);
-/* The same, also for the name that SQLite gives to a constraint's index.  It is in sql_describe.c. */
+/* The same, also for the name that SQLite gives to a constraint's index. */
 kiln_status sql_index_resolve(kiln_sql *sql, const char *name, kiln_index_info *info_out);
+/* kiln_index_each for the indexes over the table and over all containers.  It stores no message. */
+kiln_status sql_indexes_each(const struct sql_table *table,
+                             int (*each)(void *context, const kiln_index_info *index),
+                             void *context);
 /* Visits the indexes of a table, or with NULL all.  The visitor may change the dictionary. */
 kiln_status sql_indexes_visit(kiln_sql *sql, const struct sql_table *table,
                               kiln_status (*visit)(void *context, const kiln_index_info *index),
                               void *context);
+/* The column that has the field of an index part; -1: none. */
+int sql_column_of_part(const struct sql_table *table, const kiln_index_part *part);
 /* The CREATE INDEX statement that was given for it; NULL: none is stored. */
 const char *sql_index_stored(const struct sql_table *table, const char *name);
 /* That statement, or one that describes the index.  Free it with sqlite3_free. */
@@ -835,7 +913,7 @@ bool sql_item_of_datum(const struct sql_column *column, const kiln_datum *datum,
 int sql_datum_compare(const kiln_datum *a, const kiln_datum *b);
 bool sql_double_is_integer(double real, int64_t *integer_out);
 
-/* ---- sql_text.c ------------------------------------------------------------------------------ */
+/* ---- sql_collations.c ------------------------------------------------------------------------ */
 
 enum sql_collations {
     SQL_COLLATIONS_SESSION,
@@ -879,6 +957,14 @@ kiln_status sql_path_has_array(kiln_sql *sql, const kiln_record *record, kiln_pa
 /* Parses a value of a JSON column into sql->part.  flags: 0 or KILN_JSON_DEFINE. */
 kiln_status sql_json_read(const struct sql_table *table, const struct sql_column *column,
                           sqlite3_value *value, uint32_t flags);
+
+/* ---- sql_shapes.c ---------------------------------------------------------------------------- */
+
+/* Returns false if memory is short. */
+bool sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array);
+void sql_copies_free(struct sql_copies *copies);
+/* The kiln_shapes of a text.  At least one text must have been noted. */
+unsigned sql_copies_find(const struct sql_copies *copies, const kiln_datum *text);
 
 /* ---- sql_members.c --------------------------------------------------------------------------- */
 
@@ -955,6 +1041,11 @@ sql_base_of(const kiln_sql *sql)
 kiln_status sql_base_refuse(kiln_sql *sql); /* returns KILN_UNSUPPORTED */
 kiln_status sql_base_table_check(const struct sql_table *table);
 kiln_status sql_remote_fetch_all(const struct sql_table *table);
+/* For sql_remote_rows.c; the first needs a remote. */
+kiln_status sql_remote_fetch(const struct sql_table *table, const struct sql_filter *filter,
+                             enum sql_need need);
+kiln_field sql_key_field(const struct sql_table *table);
+bool sql_shows_id(const struct sql_table *table);
 /* With a remote: makes the running change of the schema fail unless the table is empty. */
 /* Refuses a definition that cannot work across partitions. */
 kiln_status sql_remote_table_check(const struct sql_table *table);
@@ -969,7 +1060,6 @@ kiln_status sql_remote_refuse(kiln_sql *sql, const char *what, const char *remed
 /* ---- sql_schema.c, sql_pragma.c -------------------------------------------------------------- */
 
 kiln_status sql_listings_register(kiln_sql *sql);
-bool sql_name_is_listing(const char *name);
 /* Makes a text name kiln's sqlite_master instead of the connection's.  *text_out has the same size,
  * and is NULL if nothing changes. */
 kiln_status sql_master_redirect(kiln_sql *sql, const char *text, char **text_out);
@@ -991,8 +1081,6 @@ kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), 
 kiln_status sql_dictionary_touch(kiln_sql *sql, uint64_t stamp_before);
 /* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
 kiln_status sql_name_check(kiln_sql *sql, const char *name);
-/* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
-kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
 /* Runs one CREATE, DROP or ALTER statement, atomically.  The arguments are for CREATE TABLE AS. */
 kiln_status sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count);
 /* Is it a REINDEX, or an ANALYZE?  The second function runs those. */

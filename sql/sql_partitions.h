@@ -95,7 +95,7 @@ kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_
 kiln_status sql_table_paths_add(kiln_sql *sql, const char *table, const char *text);
 /* SQLite ignores the name in a virtual table's declaration.  This one means WITHOUT ROWID. */
 #define SQL_WITHOUT_ROWID_NAME "without_rowid"
-#define SQL_RECORD_COLUMN "kiln$record" /* sql/read/sql_record_column.h */
+#define SQL_RECORD_COLUMN "kiln$record" /* sql/catalog/sql_record_column.h */
 /* These need sql_table_impose.  The first returns the text for sqlite3_declare_vtab, to be freed
  * with sqlite3_free, or NULL.  The second returns false after the last column. */
 char *sql_table_declaration(const kiln_sql *sql, const char *table);

@@ -3,9 +3,9 @@
 #ifndef BINDINGS_SQL_READ_INTERNAL_H
 #define BINDINGS_SQL_READ_INTERNAL_H
 
-#include "sql/parse/sql_tree.h"
 #include "sql/read/sql_forms.h"
 #include "sql/sql_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
 /* The hints of a seek (sql/read/sql_seek.h) have the last codes of constraints. */
@@ -150,10 +150,6 @@ kiln_status sql_operand_bind(const struct sql_binding *binding, const struct sql
 bool sql_range_is_empty(const struct sql_table *table, int column, kiln_op op, kiln_datum bound);
 /* Sets the last three of SQL_VALUES values. */
 void sql_bounds_bind(kiln_datum *values);
-/* The statement that is being compiled; NULL if it is unknown. */
-const char *sql_text_compiled(const kiln_sql *sql);
-/* May the text name a stored or temporary view? */
-bool sql_names_view(kiln_sql *sql, const char *text);
 /* May the statement have the column in a row value before an IN with this hazard? */
 bool sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t hazard);
 /* The same for one text, without the views that it names.  `column` NULL is any. */
@@ -211,7 +207,8 @@ kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, u
 /* ---- sql_plan.c, sql_offer.c ----------------------------------------------------------------- */
 
 enum {
-    SQL_PLAN_MEASURES = 1 << 17, /* an outlined column needs its size (sql/parse/sql_outlines.h) */
+    SQL_PLAN_MEASURES =
+        1 << 17, /* an outlined column needs its size (sql/resolve/sql_outlines.h) */
     SQL_PLAN_NOT_INDEXED = 1 << 18,
     SQL_PLAN_GROUPS = 1, /* the order comes from hashing */
     SQL_PLAN_SORTS =

@@ -3,8 +3,8 @@
 #ifndef BINDINGS_SQL_SCHEMA_INTERNAL_H
 #define BINDINGS_SQL_SCHEMA_INTERNAL_H
 
-#include "sql/schema/sql_definition.h"
-#include "sql/schema/sql_rows.h"
+#include "sql/catalog/sql_definition.h"
+#include "sql/catalog/sql_rows.h"
 
 /* FNV-1a.  Names that differ only in case have the same hash. */
 static inline uint64_t

@@ -8,8 +8,9 @@
 #ifndef BINDINGS_SQL_WRITE_INTERNAL_H
 #define BINDINGS_SQL_WRITE_INTERNAL_H
 
-#include "sql/parse/sql_edits.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/syntax/sql_edits.h"
+#include "sql/write/sql_copies.h"
 
 enum {
     SQL_DEPTH_MAX = 200
@@ -109,8 +110,6 @@ void sql_write_free(struct sql_write *write);
 /* Starts the text of a query on the table of one row, with the statement's WITH clause. */
 kiln_status sql_part_begin(const struct sql_write *write, const struct sql_node *statement,
                            sqlite3_str *part);
-/* `rc` is the status so far.  Free *text_out with sqlite3_free, also after an error. */
-kiln_status sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out);
 
 /* ---- sql_run.c ------------------------------------------------------------------------------- */
 
@@ -126,8 +125,6 @@ kiln_status sql_write_limit_check(const struct sql_write *write);
 
 /* ---- sql_scalars.c --------------------------------------------------------------------------- */
 
-/* Is it visible, and one value of one field? */
-bool sql_column_is_plain(const struct sql_column *column);
 /* The number of the plain column that a COLUMN or NAME means; else -1. */
 int sql_plain_column(const struct sql_table *table, const struct sql_node *node);
 /* False if memory is short. */
@@ -281,8 +278,6 @@ struct sql_writing {
 
 /* Sets sql->writing. */
 kiln_status sql_writing_begin(kiln_sql *sql);
-/* The column that has the field of an index part; -1: none. */
-int sql_column_of_part(const struct sql_table *table, const kiln_index_part *part);
 /* Sets table->rules. */
 kiln_status sql_rules_load(struct sql_table *table);
 /* The record is the caller's until it resets records_used. */
@@ -298,6 +293,9 @@ kiln_status sql_row_validate(struct sql_row *row);
  * is mismatched. */
 kiln_status sql_row_nulls_check(struct sql_row *row);
 kiln_status sql_row_checks_apply(struct sql_row *row);
+/* Applies only the CHECK constraints that name this column. */
+kiln_status sql_row_column_check(struct sql_row *row, const struct sql_column *column);
+bool sql_check_names(const struct sql_check *check, const char *name);
 kiln_status sql_row_parent_check(const struct sql_row *row, struct sql_reference *reference);
 /* Applies a conflict action to the violation in the session.  The row may be skipped. */
 kiln_status sql_row_violates(struct sql_row *row, int action);
@@ -468,7 +466,7 @@ kiln_status sql_triggers_fire(struct sql_row *row, enum sql_timing timing);
 /* A native trigger that makes a view call a stored one.  Free it with sqlite3_free. */
 kiln_status sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_out);
 
-/* ---- sql_views.c ----------------------------------------------------------------------------- */
+/* ---- sql_view_probe.c ------------------------------------------------------------------------ */
 
 kiln_status sql_collation_probe_register(kiln_sql *sql);
 /* The collation of a column of a view, to be freed with sqlite3_free; NULL for BINARY. */

@@ -2,7 +2,7 @@
 /*
  * client/sql/client_sql_columns.c -- the renames, drops and fills of a workspace's schema change.
  *
- * sql/remote/sql_remote_alter.c leaves them in the workspace's dictionary.
+ * sql/schema/sql_remote_alter.c leaves them in the workspace's dictionary.
  */
 #include "client/sql/client_sql_columns.h"
 

@@ -11,8 +11,8 @@
 #include "client/sql/client_sql_script.h"
 #include "internal/kiln_sql_frontend.h"
 #include "protocol/partitions/partition_schema.h"
-#include "sql/parse/sql_tree.h"
 #include "sql/sql_partitions.h"
+#include "sql/syntax/sql_tree.h"
 
 enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
 
@@ -298,7 +298,7 @@ ftk_status client_sql_views_create(struct client_sql *sql);
  * name oid, add that too, as an alias of column number `key`; -1: the table has no such aliases. */
 ftk_status client_sql_hidden_add(struct remote_table *table, int key);
 /* May SQLite here give a name of the rowid another meaning than a database's session does?  Every
- * table has a rowid here, and nothing corrects its aliases (sql/parse/sql_rowids.h). */
+ * table has a rowid here, and nothing corrects its aliases (sql/rewrite/sql_rowids.h). */
 bool client_sql_may_misread_rowid(const struct client_sql *sql);
 
 /* ---- client_sql_pushdown.c: what may move to the partitions ---- */

@@ -4,8 +4,8 @@
 #define CLIENT_SQL_SCAN_INTERNAL_H
 
 #include "client/sql/client_sql_internal.h"
+#include "sql/catalog/sql_tags.h"
 #include "sql/read/sql_forms.h"
-#include "sql/read/sql_tags.h"
 
 enum {
     CONDITIONS_MAX = 16,

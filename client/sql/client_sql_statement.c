@@ -4,7 +4,7 @@
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "sql/read/sql_tags.h"
+#include "sql/catalog/sql_tags.h"
 #include "sql/sql_switches.h"
 
 static ftk_status

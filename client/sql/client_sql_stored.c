@@ -3,7 +3,7 @@
  * client/sql/client_sql_stored.c -- has a partition convert a value for a comparison.
  *
  * The JSON that a DOCUMENT or an ARRAY stores depends on the dictionary, which only the nodes have.
- * sql/parse/sql_stored.c converts the simple cases itself, and calls this file for the others.
+ * sql/resolve/sql_stored.c converts the simple cases itself, and calls this file for the others.
  */
 #include "client/sql/client_sql_scan_internal.h"
 

@@ -15,7 +15,7 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_columns.h"
-#include "sql/schema/sql_marks.h"
+#include "sql/catalog/sql_marks.h"
 
 enum { UNKNOWN_RECORDS = 20000 };
 

@@ -70,7 +70,7 @@ arrow_out_release(struct arrow_out *result)
 
 /* ---- declared types -------------------------------------------------------------------------- */
 
-/* The first match decides, as in sql/read/sql_values.c.  Only an ARRAY and a column that SQL has
+/* The first match decides, as in sql/catalog/sql_values.c.  Only an ARRAY and a column that SQL has
  * inferred are typed by DATETIME or JSON; the same words in CREATE TABLE allow any value. */
 static const char *
 declared_format(const char *declared, bool is_array)

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_connection.c -- joins a kiln database to a SQLite connection. */
 #include <stdio.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "sql/parse/sql_tree.h"
+#include "sql/django/sql_django.h"
 #include "sql/read/sql_forms.h"
 #include "sql/read/sql_rank.h"
+#include "sql/read/sql_shown_times.h"
 #include "sql/read/sql_unconverted.h"
 #include "sql/sql_pooled.h"
-#include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
+#include "sql/syntax/sql_tree.h"
 
-enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20, UNTRUSTED_QUERIES_MAX = 2000 };
+enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20 };
 
 static thread_local char open_message[SQL_MESSAGE_BYTES];
 
@@ -28,14 +29,9 @@ sql_open_message(void)
     return open_message;
 }
 
-void
-sql_release(void *session)
+static void
+session_free(kiln_sql *sql)
 {
-    kiln_sql *sql = session;
-
-    SQL_ASSERT(sql->references > 0);
-    if (--sql->references > 0)
-        return;
     if (!sql_is_external(sql))
         kiln_txn_abort(sql->txn);
     if (sql->db_release != NULL)
@@ -60,69 +56,7 @@ sql_release(void *session)
     sqlite3_free(sql);
 }
 
-uint64_t
-sql_now_ns(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
-kiln_status
-sql_poll(kiln_sql *sql, uint64_t done, uint64_t total)
-{
-    const kiln_sql_options *options = &sql->options;
-
-    if (!sql->running)
-        return KILN_OK;
-    if (atomic_load_explicit(&sql->interrupted, memory_order_relaxed) ||
-        (options->progress != NULL && options->progress(options->progress_context, done, total)))
-        return sql_fail(sql, KILN_CANCELED, "the statement was interrupted");
-    if (sql->deadline_ns != 0 && sql_now_ns() > sql->deadline_ns)
-        return sql_fail(sql, KILN_TIMEOUT, "the statement exceeded the time limit of %u ms",
-                        options->time_ms_max);
-    return KILN_OK;
-}
-
-static uint64_t
-queries_count(const char *text)
-{
-    uint64_t count = 0;
-
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        count += sql_token_is(at, "SELECT");
-    return count;
-}
-
-/* SQLite recurses for each view or WITH table that another reads, and has no limit for that. */
-kiln_status
-sql_queries_check(kiln_sql *sql, const char *text, bool is_view)
-{
-    if ((sql->options.flags & KILN_SQL_UNTRUSTED) == 0 || (!is_view && !sql_contains(text, "WITH")))
-        return KILN_OK;
-    uint64_t count = queries_count(text);
-    for (uint32_t i = 0; is_view && i < sql->object_count; i++)
-        count += sql->objects[i]->type == SQL_VIEW ? queries_count(sql->objects[i]->text) : 0;
-    if (count <= UNTRUSTED_QUERIES_MAX)
-        return KILN_OK;
-    return sql_fail(sql, KILN_TOOBIG, "in untrusted SQL, %s can have at most %d SELECTs",
-                    is_view ? "all views together" : "a statement with WITH",
-                    UNTRUSTED_QUERIES_MAX);
-}
-
 /* ---- SQL functions --------------------------------------------------------------------------- */
-
-void
-sql_function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
-{
-    if (rc != KILN_OK) {
-        rc = sql->owns_sqlite ? rc : sql_confirm(sql, rc);
-        sql->reported = true;
-        sqlite3_result_error(context, sql->message, -1);
-        sqlite3_result_error_code(context, sql->code != 0 ? sql->code : sql_code(rc));
-    }
-}
 
 /* kiln_ddl only tells its caller where the schema can be changed. */
 static void
@@ -159,6 +93,30 @@ out:
 
 /* ---- attaching ------------------------------------------------------------------------------- */
 
+const struct sql_upcalls sql_upcalls = {
+    .table_module = &sql_table_module,
+    .vtab_update = sql_vtab_update,
+#ifndef KILN_SQL_EXTENSION
+    .django_register = sql_django_register,
+#endif
+    .listing_find = sql_listing_find,
+    .plans_free = sql_plans_free,
+    .entries_free = sql_entries_free,
+    .rules_drop = sql_rules_drop,
+    .views_note = sql_views_note,
+    .views_note_object = sql_views_note_object,
+    .views_install = sql_views_install,
+    .views_differ = sql_views_differ,
+    .text_hazards = sql_text_hazards,
+    .far_times_notice = sql_far_times_notice,
+    .writing_begin = sql_writing_begin,
+    .is_writing = sql_is_writing,
+    .joins_free = sql_joins_free,
+    .doubts_settle = sql_doubts_settle,
+    .doubts_forget = sql_doubts_forget,
+    .session_free = session_free,
+};
+
 static kiln_status
 options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
 {
@@ -178,25 +136,6 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
         return sql_open_fail(KILN_INVALID, "memory_bytes_max must be 0, or at least 1 MiB");
     *options_out = *given;
     return KILN_OK;
-}
-
-/* SQLite also releases the reference when the call fails. */
-kiln_status
-sql_module_register(kiln_sql *sql, const char *name, const sqlite3_module *module)
-{
-    sql->references++;
-    return sql_sqlite(sql, sql->sqlite,
-                      sqlite3_create_module_v2(sql->sqlite, name, module, sql, sql_release));
-}
-
-kiln_status
-sql_function_register(kiln_sql *sql, const char *name, int argc, int flags,
-                      void (*function)(sqlite3_context *, int, sqlite3_value **))
-{
-    sql->references++;
-    return sql_sqlite(sql, sql->sqlite,
-                      sqlite3_create_function_v2(sql->sqlite, name, argc, SQLITE_UTF8 | flags, sql,
-                                                 function, NULL, NULL, sql_release));
 }
 
 static int
@@ -276,6 +215,7 @@ sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *op
     sql = sql_alloc(sizeof(*sql));
     if (sql == NULL)
         return sql_open_fail(KILN_NOMEM, "out of memory");
+    sql->upcalls = &sql_upcalls;
     sql->sqlite = sqlite;
     sql->owns_sqlite = owned;
     sql->db = db;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_guard.c -- limits and permissions of a session's own SQLite connection. */
-#include "sql/api/sql_allowed.h"
 #include "sql/django/sql_django.h"
+#include "sql/resolve/sql_allowed.h"
 #include "sql/sql_internal.h"
 #include "sql/sql_pooled.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_places.c -- finds the parts of a text that a binding needs (kiln_sql_frontend.h). */
 #include "internal/kiln_sql_frontend.h"
-#include "sql/parse/sql_parameters.h"
-#include "sql/parse/sql_tree.h"
 #include "sql/sql_switches.h"
+#include "sql/syntax/sql_parameters.h"
+#include "sql/syntax/sql_tree.h"
 
 struct places {
     const char *text; /* that the offsets count from */

@@ -3,7 +3,7 @@
 #include "internal/kiln_sql_frontend.h"
 #include "sql/api/sql_enforcer.h"
 #include "sql/api/sql_state.h"
-#include "sql/parse/sql_functions.h"
+#include "sql/resolve/sql_functions.h"
 #include "sql/sql_internal.h"
 
 /* Every program that can open a session gets the rules for its records too. */

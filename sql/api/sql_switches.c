@@ -2,8 +2,8 @@
 /* sql/api/sql_switches.c -- see sql/sql_switches.h. */
 #include "sql/sql_switches.h"
 
-#include "sql/api/sql_allowed.h"
-#include "sql/parse/sql_pragma_value.h"
+#include "sql/resolve/sql_allowed.h"
+#include "sql/syntax/sql_pragma_value.h"
 
 /* Bit n is switch n.  Nodes send the bits to clients, so only append to this list.  flexible_types
  * is the name of sqlite_defaults that every node accepts. */

@@ -9,15 +9,13 @@
  *   xFilter cannot see.  Such a condition is left to SQLite, unless it is an equality with an integer
  *   that is a literal or a parameter.
  * - An operand with numeric affinity also converts the texts of a text or untyped column that look
- *   like numbers.  They all sort below DIGITS_END, so such a condition is widened to those texts,
+ *   like numbers.  They all sort below SQL_DIGITS_END, so such a condition is widened to those texts,
  *   and SQLite checks it again.  A parameter usually has no affinity (sql_affinities.c).
  */
 #include <math.h>
 
-#include "sql/parse/sql_sources.h"
 #include "sql/read/sql_shown_times.h"
-
-#define DIGITS_END ":"
+#include "sql/resolve/sql_sources.h"
 
 enum { INTEGER_BYTES = 24 };
 enum { SEARCH_COST_MAX = 1000 }; /* in the unit of kiln_plan.cost; more means a scan */
@@ -32,15 +30,6 @@ enum side {
     IS_NULL,
     NO_MEMORY
 };
-
-bool
-sql_may_be_number(const kiln_datum *text)
-{
-    const char *bytes = text->data;
-
-    return text->size > 0 && (uint8_t)bytes[0] < DIGITS_END[0] &&
-           !(text->size > 4 && bytes[4] == '-' && bytes[3] >= '0' && bytes[3] <= '9');
-}
 
 /* May it be what SQL shows for a boolean, a date-time or a group? */
 static bool
@@ -256,19 +245,6 @@ is_number(const kiln_datum *datum)
     return datum->type == KILN_INT || datum->type == KILN_DOUBLE;
 }
 
-bool
-sql_names_view(kiln_sql *sql, const char *text)
-{
-    char name[SQL_NAME_BYTES];
-
-    if (sql_has_native_names(sql) || sql->object_count == 0)
-        return sql_has_native_names(sql);
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_name(at, name) && sql_object_find(sql, SQL_VIEW, name) != NULL)
-            return true;
-    return false;
-}
-
 /* A WITH clause, a subquery in FROM or an alias can give a column another name. */
 static bool
 row_may_have(const struct sql_node *row, const struct sql_node *root, const char *column)
@@ -310,20 +286,12 @@ sql_may_be_in_row(kiln_sql *sql, const char *text, const char *column, uint32_t 
            ((sql->view_hazards & hazard) != 0 && sql_names_view(sql, text));
 }
 
-const char *
-sql_text_compiled(const kiln_sql *sql)
-{
-    /* A step compiles an expired statement again, before that statement becomes busy. */
-    if (sql->compiling == NULL && sql->innermost != NULL && !sqlite3_stmt_busy(sql->innermost))
-        return sqlite3_sql(sql->innermost);
-    return sql->compiling;
-}
-
 void
 sql_bounds_bind(kiln_datum *values)
 {
     values[SQL_CONDITIONS_MAX] = (kiln_datum){.type = KILN_TEXT, .data = ""};
-    values[SQL_CONDITIONS_MAX + 1] = (kiln_datum){.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+    values[SQL_CONDITIONS_MAX + 1] =
+        (kiln_datum){.type = KILN_TEXT, .size = 1, .data = SQL_DIGITS_END};
     values[SQL_CONDITIONS_MAX + 2] = (kiln_datum){.type = KILN_DATETIME, .integer = SQL_TIME_END};
 }
 
@@ -524,7 +492,7 @@ sql_operand_bind(const struct sql_binding *binding, const struct sql_table *tabl
     if (type >= SQL_UNTYPED && is_number(datum_out) && (below || *op_out == KILN_OP_EQ))
         *op_out |= SQL_OR_DIGITS;
     if (below && condition->guarded && datum_out->type == KILN_TEXT) {
-        const kiln_datum end = {.type = KILN_TEXT, .size = 1, .data = DIGITS_END};
+        const kiln_datum end = {.type = KILN_TEXT, .size = 1, .data = SQL_DIGITS_END};
         if (condition->collation != 0)
             *op_out = SQL_ALWAYS;
         else if (sql_value_order(datum_out, &end) < 0)

@@ -11,12 +11,12 @@
  */
 #include <math.h>
 
-#include "sql/parse/sql_index_use.h"
+#include "sql/catalog/sql_record_column.h"
+#include "sql/catalog/sql_shapes.h"
 #include "sql/read/sql_foreign.h"
+#include "sql/read/sql_index_use.h"
 #include "sql/read/sql_inspect.h"
-#include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
-#include "sql/read/sql_shapes.h"
 #include "sql/read/sql_unconverted.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_for_update.h"
@@ -714,7 +714,7 @@ added_column(const struct cursor *cursor, sqlite3_context *context, int column)
     return SQLITE_OK;
 }
 
-/* An empty value may stand for a large one (sql/parse/sql_outlines.h). */
+/* An empty value may stand for a large one (sql/resolve/sql_outlines.h). */
 __attribute__((noinline)) static int
 empty_column(struct cursor *cursor, sqlite3_context *context, int column, kiln_datum value)
 {
@@ -824,10 +824,16 @@ function_find(sqlite3_vtab *vtab, int argc, const char *name,
     return code != 0 ? code : sql_hint_find(((struct sql_vtab *)vtab)->table, name, function_out);
 }
 
+static int
+table_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out)
+{
+    return ((struct sql_vtab *)vtab)->sql->upcalls->vtab_update(vtab, argc, argv, rowid_out);
+}
+
 const sqlite3_module sql_table_module = {
     SQL_TRANSACTION_METHODS,        .xConnect = table_connect, .xBestIndex = sql_vtab_best_index,
     .xDisconnect = sql_vtab_free,   .xOpen = cursor_open,      .xClose = cursor_close,
     .xFilter = cursor_filter,       .xNext = cursor_next,      .xEof = cursor_eof,
-    .xColumn = cursor_column,       .xRowid = cursor_rowid,    .xUpdate = sql_vtab_update,
+    .xColumn = cursor_column,       .xRowid = cursor_rowid,    .xUpdate = table_update,
     .xFindFunction = function_find,
 };

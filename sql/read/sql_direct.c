@@ -19,8 +19,8 @@
  */
 #include <math.h>
 
-#include "sql/parse/sql_sources.h"
 #include "sql/read/sql_foreign.h"
+#include "sql/resolve/sql_sources.h"
 #include "sql/sql_for_update.h"
 
 enum { FIRST_BATCH_ROWS_MAX = 1024, SHORT_RUN_ROWS = 64 };

@@ -68,17 +68,6 @@ forms_find(sqlite3_value *value, struct forms *forms)
 }
 
 bool
-sql_may_be_json(const kiln_datum *value)
-{
-    const char *text = value->data;
-
-    for (uint32_t i = 0; value->type == KILN_TEXT && i < value->size; i++)
-        if ((uint8_t)text[i] > ' ')
-            return text[i] == '{' || text[i] == '[';
-    return false;
-}
-
-bool
 sql_shown_twin(const kiln_datum *value, kiln_datum *twin_out)
 {
     *twin_out = (kiln_datum){.type = KILN_BOOL};

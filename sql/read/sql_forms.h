@@ -2,7 +2,7 @@
 /*
  * sql/read/sql_forms.h -- lets indexes and hash joins serve an equality on a widened column.
  *
- * Each value of such a column converts the operand in its own way (sql/parse/sql_widened.h).  The
+ * Each value of such a column converts the operand in its own way (sql/resolve/sql_widened.h).  The
  * results are the operand's *forms*: '2024' has the forms '2024', 2024 and '2024-01-01 00:00:00'.
  * SQLite offers a table no condition that is inside a CASE, so the equality also gets a *hint*.  A
  * hint is always true.  The table takes it as an equality that must find at least the equal rows.

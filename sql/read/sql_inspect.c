@@ -2,10 +2,10 @@
 /* sql/read/sql_inspect.c -- see sql/read/sql_inspect.h. */
 #include "sql/read/sql_inspect.h"
 
-#include "sql/parse/sql_functions.h"
-#include "sql/parse/sql_running.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_unconverted.h"
+#include "sql/resolve/sql_functions.h"
+#include "sql/resolve/sql_running.h"
 
 static_assert(SQL_CONDITIONS_MAX <= 16, "an inspection has 16 bits for the conditions");
 

@@ -4,7 +4,7 @@
  *
  * That is every plan of a program's own connection.  xBestIndex then takes each condition that
  * is right in most statements, and has SQLite check the doubtful ones again.  The statement's first
- * run *inspects* the running texts (sql/parse/sql_running.h), and finds the exceptions:
+ * run *inspects* the running texts (sql/resolve/sql_running.h), and finds the exceptions:
  *
  *     the statement has                               the table
  *     a hazard that misdescribes the condition        ignores the condition
@@ -39,7 +39,7 @@ kiln_status sql_row_number_refuse(const struct sql_table *table, int column);
 /* May a running statement have a condition on the column whose operand is not deterministic?
  * `table` is NULL for kiln_each. */
 bool sql_column_may_draw(kiln_sql *sql, const struct sql_table *table, int column);
-/* For xBestIndex: the probe (sql/parse/sql_draws.c) that applies to a condition on this column. */
+/* For xBestIndex: the probe (sql/resolve/sql_draws.c) that applies to a condition on this column. */
 enum sql_probe sql_column_probe(const kiln_sql *sql, const struct sql_table *table, int column);
 
 #endif

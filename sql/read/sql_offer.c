@@ -2,11 +2,11 @@
 /* sql/read/sql_offer.c -- xBestIndex, and the cost of its choice; see sql/read/sql_offer.h. */
 #include "sql/read/sql_offer.h"
 
-#include "sql/parse/sql_index_use.h"
-#include "sql/parse/sql_outlines.h"
+#include "sql/catalog/sql_record_column.h"
+#include "sql/read/sql_index_use.h"
 #include "sql/read/sql_inspect.h"
-#include "sql/read/sql_record_column.h"
 #include "sql/read/sql_seek.h"
+#include "sql/resolve/sql_outlines.h"
 
 enum { FOLDED_ROWS = 10 };
 enum { COST_BY_ID = 8 }; /* in the unit of kiln_plan.cost; no index is searched */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_offer_conditions.c -- decides which constraints are pushed down to kiln_query. */
-#include "sql/parse/sql_varying.h"
 #include "sql/read/sql_foreign.h"
 #include "sql/read/sql_inspect.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_seek.h"
 #include "sql/read/sql_shown_times.h"
+#include "sql/resolve/sql_varying.h"
 
 static bool
 op_compares(int op)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/read/sql_offer_order.c -- decides whether kiln provides an order or a grouping, and how. */
-#include "sql/read/sql_null_tests.h"
+#include "sql/catalog/sql_null_tests.h"
 #include "sql/read/sql_offer.h"
 #include "sql/read/sql_shown_times.h"
 

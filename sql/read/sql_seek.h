@@ -6,7 +6,7 @@
  *
  *     (a, b) > (x, y)                     a > x OR (a = x AND b > y)
  *
- * So they get a hint (sql/parse/sql_index_use.h) for each column.  Those together are a *seek*:
+ * So they get a hint (sql/read/sql_index_use.h) for each column.  Those together are a *seek*:
  *
  *     ... AND kiln$key_seek_0(a, x) AND kiln$key_seek_2(b, y)
  *
@@ -18,9 +18,9 @@
 #ifndef SQL_SEEK_H
 #define SQL_SEEK_H
 
-#include "sql/parse/sql_edits.h"
-#include "sql/parse/sql_sources.h"
+#include "sql/resolve/sql_sources.h"
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 /* The leading keys of an order. */
 struct sql_seek_order {

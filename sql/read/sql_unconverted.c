@@ -2,7 +2,7 @@
 /* sql/read/sql_unconverted.c -- see sql/read/sql_unconverted.h. */
 #include "sql/read/sql_unconverted.h"
 
-#include "sql/parse/sql_widened.h"
+#include "sql/resolve/sql_widened.h"
 #include "sql/sql_assert.h"
 
 enum { ALL_COLUMNS = -1, ANY_ORDER = SQL_ALWAYS };

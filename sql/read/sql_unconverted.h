@@ -2,7 +2,7 @@
 /*
  * sql/read/sql_unconverted.h -- widened columns in a program's own connection.
  *
- * SQLite compiles those statements without kiln, so sql/parse/sql_widened.h cannot correct them.
+ * SQLite compiles those statements without kiln, so sql/resolve/sql_widened.h cannot correct them.
  * A widened column has no affinity there, and converts no operand.  That can change the answer for
  * a number that meets a text, and for a text that meets a number.
  *
@@ -17,10 +17,8 @@
 #ifndef SQL_UNCONVERTED_H
 #define SQL_UNCONVERTED_H
 
-#include "sql/parse/sql_running.h"
+#include "sql/resolve/sql_running.h"
 #include "sql/sql_read_internal.h"
-
-#define SQL_WIDENED_COLLATION "kiln$bytes"
 
 struct sql_checks {
     struct sql_value_check *items;

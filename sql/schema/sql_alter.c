@@ -7,9 +7,9 @@
  * field, and groups may contain any field, so in those cases the records are rewritten instead.
  */
 #include "kiln_expiry.h"
-#include "sql/remote/sql_remote_alter.h"
+#include "sql/rewrite/sql_quotes.h"
 #include "sql/schema/sql_indexes.h"
-#include "sql/schema/sql_quotes.h"
+#include "sql/schema/sql_remote_alter.h"
 #include "sql/sql_schema_internal.h"
 
 enum { POLL_RECORDS = 1024 };

@@ -7,9 +7,9 @@
  * (sql_shadow.c), and its effect is then repeated in the dictionary.
  */
 #include "internal/kiln_rules.h"
-#include "sql/api/sql_allowed.h"
-#include "sql/parse/sql_origin.h"
 #include "sql/read/sql_foreign.h"
+#include "sql/resolve/sql_allowed.h"
+#include "sql/resolve/sql_origin.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_temp_objects.h"
@@ -75,7 +75,7 @@ sql_name_check(kiln_sql *sql, const char *name)
     kiln_index_info index;
     kiln_status rc;
 
-    if (sql_table_find(sql, name) != NULL || sql_name_is_reserved(name))
+    if (sql_table_find(sql, name) != NULL || sql_name_is_reserved(sql, name))
         return sql_fail(sql, KILN_INVALID, "table %s already exists", name);
     if (sql_object_find(sql, SQL_VIEW, name) != NULL)
         return sql_fail(sql, KILN_INVALID, "view %s already exists", name);

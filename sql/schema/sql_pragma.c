@@ -6,10 +6,10 @@
  * table-valued pragma functions, and a PRAGMA statement becomes a query on one of them.
  */
 #include "kiln_monitor.h"
-#include "sql/api/sql_allowed.h"
-#include "sql/api/sql_vacuum.h"
-#include "sql/parse/sql_pragma_value.h"
+#include "sql/resolve/sql_allowed.h"
 #include "sql/schema/sql_statistics.h"
+#include "sql/schema/sql_vacuum.h"
+#include "sql/syntax/sql_pragma_value.h"
 
 #define PREFIX "pragma_"
 

@@ -11,7 +11,7 @@
  * release has others.  And it marks a table that has no foreign value (sql/read/sql_foreign.h).
  */
 #include "sql/read/sql_foreign.h"
-#include "sql/schema/sql_partial.h"
+#include "sql/rewrite/sql_partial.h"
 #include "sql/schema/sql_statistics.h"
 
 struct request {

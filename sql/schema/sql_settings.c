@@ -7,8 +7,8 @@
  * is the only stored state: CREATE TABLE removes the clause from the text, and listings add it.
  */
 #include "kiln_feed.h"
-#include "sql/parse/sql_edits.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 /* Of two clauses for the feed, the later one in this list holds. */
 enum clause { COMPRESSED, FEED, FEED_OLD, EXPIRY, NONE };

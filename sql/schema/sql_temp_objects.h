@@ -2,7 +2,7 @@
 /*
  * sql/schema/sql_temp_objects.h -- keeps temporary views and triggers right when columns change.
  *
- * SQLite stores such an object with its comparisons corrected (sql/parse/sql_compare.c), and those
+ * SQLite stores such an object with its comparisons corrected (sql/rewrite/sql_compare.c), and those
  * corrections depend on the types of the columns.  So a corrected object has a *note* after its
  * name: a comment with a hash of the corrections and, in hexadecimal, the rest of the statement as
  * it was written.  A rollback restores the note together with the object.

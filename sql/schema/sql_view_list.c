@@ -7,11 +7,11 @@
  * names a changed table or view, directly or through other views.  A change of a name that no view
  * has had costs nothing.
  */
-#include "sql/parse/sql_index_use.h"
-#include "sql/parse/sql_rowids.h"
-#include "sql/parse/sql_varying.h"
-#include "sql/schema/sql_partial.h"
-#include "sql/schema/sql_quotes.h"
+#include "sql/read/sql_index_use.h"
+#include "sql/resolve/sql_varying.h"
+#include "sql/rewrite/sql_partial.h"
+#include "sql/rewrite/sql_quotes.h"
+#include "sql/rewrite/sql_rowids.h"
 #include "sql/sql_schema_internal.h"
 
 static void

@@ -6,19 +6,13 @@
  * bring old ones back.  So a further view, the *marker*, says which are there and how to drop them.
  * While the marker is the one that the session has made last, only changed views are replaced.
  */
-#include "sql/parse/sql_index_use.h"
-#include "sql/schema/sql_quotes.h"
+#include "sql/read/sql_index_use.h"
+#include "sql/rewrite/sql_quotes.h"
 #include "sql/schema/sql_temp_objects.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 
 enum { RESERVED_NAMES_MAX = 1000 };
-
-static const char *
-schema_of(const kiln_sql *sql)
-{
-    return sql->owns_sqlite ? "main" : "temp";
-}
 
 /* Takes over a text from sqlite3_mprintf, and ignores errors. */
 static void
@@ -30,87 +24,6 @@ attempt(kiln_sql *sql, char *text)
         (void)sqlite3_step(statement);
     sqlite3_finalize(statement);
     sqlite3_free(text);
-}
-
-/* ---- what a stored text may name ------------------------------------------------------------- */
-
-bool
-sql_trusts_schema(const kiln_sql *sql)
-{
-    int trusts = 1;
-
-    sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusts);
-    return trusts != 0;
-}
-
-static bool
-is_call(struct sql_token at)
-{
-    return at.text[0] != '\'' && at.kind != SQL_OTHER && sql_token_after(at).text[0] == '(' &&
-           !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size));
-}
-
-/* Untrusted SQL has no functions of the program, and its authorizer refuses SQLite's unsafe ones. */
-kiln_status
-sql_stored_calls_check(kiln_sql *sql, const char *text)
-{
-    char name[SQL_NAME_BYTES];
-
-    if (sql->owns_sqlite && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0)
-        return KILN_OK;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (!is_call(at) || !sql_token_name(at, name) || sql_table_find(sql, name) != NULL ||
-            sql_object_find(sql, SQL_VIEW, name) != NULL)
-            continue;
-        char *query =
-            sqlite3_mprintf("SELECT 1 FROM pragma_function_list WHERE name = %Q COLLATE NOCASE AND "
-                            "(flags & %d OR (%d AND NOT builtin AND NOT flags & %d))",
-                            name, SQLITE_DIRECTONLY, !sql_trusts_schema(sql), SQLITE_INNOCUOUS);
-        int found = sql_ask(sql, query);
-        sqlite3_free(query);
-        if (found != 0)
-            return sql_fail(sql, KILN_INVALID,
-                            "unsafe use of %s(): a stored view, trigger or expression names it, "
-                            "and in this connection it is not a safe function",
-                            name);
-    }
-    return KILN_OK;
-}
-
-static bool
-is_foreign(kiln_sql *sql, const char *name, bool is_function)
-{
-    bool own = sql_table_find(sql, name) != NULL || sql_object_find(sql, SQL_VIEW, name) != NULL;
-
-    if (!is_function && (own || !sql->owns_sqlite) && sql_name_is_native(sql, name))
-        return true;
-    if (own || sql->owns_sqlite || sql_name_is_reserved(name) ||
-        sqlite3_strnicmp(name, "json", 4) == 0)
-        return false;
-    char *text =
-        sqlite3_mprintf("SELECT 1 FROM pragma_module_list WHERE name = %Q COLLATE NOCASE", name);
-    bool found = sql_ask(sql, text) != 0;
-    sqlite3_free(text);
-    return found;
-}
-
-/* SQLite keeps a stored text from the program's other tables and from functions such as writefile.
- * It cannot do so here, where that text is a statement or a temporary view. */
-kiln_status
-sql_stored_text_check(kiln_sql *sql, const char *text)
-{
-    struct sql_token at = sql_token_at(text), previous = at;
-    char name[SQL_NAME_BYTES];
-
-    for (; at.kind != SQL_END; previous = at, at = sql_token_after(at))
-        if (sql_token_name(at, name) &&
-            is_foreign(sql, name, is_call(at) && !sql_token_is(previous, "INTO")) &&
-            !(at.kind == SQL_WORD && sqlite3_keyword_check(at.text, (int)at.size)))
-            return sql_fail(sql, KILN_INVALID,
-                            "a stored view, trigger or expression names %s, which in this "
-                            "connection is not a table of kiln or a safe function",
-                            name);
-    return sql->owns_sqlite && sql_trusts_schema(sql) ? KILN_OK : sql_stored_calls_check(sql, text);
 }
 
 /* ---- views ----------------------------------------------------------------------------------- */
@@ -143,7 +56,8 @@ marker_ask(kiln_sql *sql)
     char text[64];
 
     sql->internal = true;
-    sqlite3_snprintf(sizeof(text), text, "SELECT signature FROM %s.kiln$views", schema_of(sql));
+    sqlite3_snprintf(sizeof(text), text, "SELECT signature FROM %s.kiln$views",
+                     sql_views_schema(sql));
     if (sqlite3_prepare_v2(sql->sqlite, text, -1, &marker, NULL) == SQLITE_OK)
         signature = sqlite3_step(marker) == SQLITE_ROW ? sqlite3_column_int64(marker, 0) : 0;
     sqlite3_finalize(marker);
@@ -169,7 +83,7 @@ views_drop(kiln_sql *sql)
     kiln_status rc;
 
     SQL_TRY(sql_prepare_owned(
-        sql, sqlite3_mprintf("SELECT script FROM %s.kiln$views", schema_of(sql)), &marker));
+        sql, sqlite3_mprintf("SELECT script FROM %s.kiln$views", sql_views_schema(sql)), &marker));
     SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_step(marker)));
     SQL_TRY(sql_copy(sql, (const char *)sqlite3_column_text(marker, 0), &script));
     sqlite3_reset(marker);
@@ -177,24 +91,6 @@ views_drop(kiln_sql *sql)
 out:
     sqlite3_finalize(marker);
     sqlite3_free(script);
-    return rc;
-}
-
-kiln_status
-sql_view_text(kiln_sql *sql, const struct sql_object *view, char **text_out)
-{
-    char *requoted = NULL;
-    kiln_status rc;
-
-    *text_out = NULL;
-    SQL_TRY(sql_quotes_correct(sql, view, &requoted));
-    const char *text = requoted != NULL ? requoted : view->text;
-
-    SQL_TRY(sql_index_view_correct(sql, text, text_out));
-    if (*text_out == NULL)
-        rc = sql_copy(sql, text, text_out);
-out:
-    sqlite3_free(requoted);
     return rc;
 }
 
@@ -266,7 +162,7 @@ copy_renew(kiln_sql *sql, struct sql_view *view)
     if (view->made != 0)
         SQL_TRY(sql_run_owned(
             sql, sql->sqlite,
-            sqlite3_mprintf("DROP VIEW IF EXISTS %s.\"%w\"", schema_of(sql), view->name)));
+            sqlite3_mprintf("DROP VIEW IF EXISTS %s.\"%w\"", sql_views_schema(sql), view->name)));
     view->made = 0;
     if (view->object == NULL)
         goto out;
@@ -285,7 +181,7 @@ static kiln_status
 copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
 {
     struct sql_views *views = sql->views;
-    const char *schema = schema_of(sql);
+    const char *schema = sql_views_schema(sql);
     bool is_listed = found > 0 && found == views->made;
     kiln_status rc = KILN_OK;
 
@@ -407,72 +303,5 @@ sql_views_install(kiln_sql *sql)
     sql->innermost = innermost;
     sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite) ||
                                          (sql->owns_sqlite && !sql->views_uncommitted));
-    return rc;
-}
-
-/* ---- the collation of a view's column -------------------------------------------------------- */
-
-/* SQLite reveals a collation only to a virtual table whose column is compared.  So a query with
- * this table is compiled, and never run. */
-static int
-probe_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv,
-              sqlite3_vtab **vtab_out, char **error_out)
-{
-    (void)sqlite, (void)argc, (void)argv, (void)error_out;
-    return sql_vtab_new(sql, NULL, "CREATE TABLE x(other)", vtab_out);
-}
-
-static int
-probe_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
-{
-    struct sql_writing *writing = ((struct sql_vtab *)vtab)->sql->writing;
-
-    if (writing != NULL && info->nConstraint > 0)
-        sqlite3_snprintf(sizeof(writing->probed), writing->probed, "%s",
-                         sqlite3_vtab_collation(info, 0));
-    return SQLITE_OK;
-}
-
-static int
-probe_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
-{
-    (void)vtab, (void)cursor_out;
-    return SQLITE_ERROR;
-}
-
-kiln_status
-sql_collation_probe_register(kiln_sql *sql)
-{
-    static const sqlite3_module module = {.xConnect = probe_connect,
-                                          .xBestIndex = probe_best_index,
-                                          .xDisconnect = sql_vtab_free,
-                                          .xOpen = probe_open};
-
-    return sql_module_register(sql, "kiln$probe", &module);
-}
-
-kiln_status
-sql_view_collation(kiln_sql *sql, const char *view, struct sql_token column, char **collation_out)
-{
-    char *probed = sql->writing->probed;
-    sqlite3_stmt *statement = NULL;
-    char *text = sqlite3_mprintf("SELECT 1 FROM (SELECT v.%.*s AS own FROM %s.\"%w\" v LIMIT 1) "
-                                 "CROSS JOIN kiln$probe WHERE own < other",
-                                 (int)column.size, column.text, schema_of(sql), view);
-    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
-
-    *collation_out = NULL;
-    probed[0] = '\0';
-    SQL_TRY(rc);
-    SQL_TRY(
-        sql_sqlite(sql, sql->sqlite, sqlite3_prepare_v2(sql->sqlite, text, -1, &statement, NULL)));
-    if (probed[0] == '\0')
-        rc = sql_fail(sql, KILN_INVALID, "cannot find the collation of %s.%.*s", view,
-                      (int)column.size, column.text);
-    else if (sqlite3_stricmp(probed, "BINARY") != 0)
-        rc = sql_copy(sql, probed, collation_out);
-out:
-    sqlite3_finalize(statement);
-    sqlite3_free(text);
     return rc;
 }

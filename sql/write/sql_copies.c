@@ -3,80 +3,11 @@
 #include "sql/write/sql_copies.h"
 
 #include "internal/kiln_shapes.h"
-#include "sql/parse/sql_origin.h"
+#include "sql/resolve/sql_origin.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_write_internal.h"
 
-enum { FIRST_CAPACITY = 64 };
 enum { TWIN_TAGS = 2 << SQL_TAG_BOOLEAN | 2 << SQL_TAG_INSTANT | 2 << SQL_TAG_OBJECT };
-
-/* ---- the texts that a write has read --------------------------------------------------------- */
-
-/* FNV-1a, with room for the shapes. */
-static uint64_t
-text_hash(const kiln_datum *text)
-{
-    const uint8_t *bytes = text->data;
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-
-    for (uint32_t i = 0; i < text->size; i++)
-        hash = (hash ^ bytes[i]) * UINT64_C(0x100000001b3);
-    return (hash ^ hash >> 32) << 2;
-}
-
-/* The slot that has the hash, or the empty one for it. */
-static uint64_t *
-slot_find(const struct sql_copies *copies, uint64_t hash)
-{
-    size_t at = hash >> 2;
-
-    SQL_ASSERT(copies->count < copies->capacity);
-    for (;; at++) {
-        uint64_t *slot = &copies->slots[at & (copies->capacity - 1)];
-
-        if (*slot == 0 || *slot >> 2 == hash >> 2)
-            return slot;
-    }
-}
-
-static bool
-slots_grow(struct sql_copies *copies)
-{
-    const struct sql_copies old = *copies;
-    const size_t capacity = old.capacity != 0 ? 2 * old.capacity : FIRST_CAPACITY;
-    uint64_t *slots = sql_alloc(capacity * sizeof(*slots));
-
-    if (slots == NULL)
-        return false;
-    copies->slots = slots;
-    copies->capacity = capacity;
-    for (size_t i = 0; i < old.capacity; i++)
-        if (old.slots[i] != 0)
-            *slot_find(copies, old.slots[i]) = old.slots[i];
-    sqlite3_free(old.slots);
-    return true;
-}
-
-bool
-sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array)
-{
-    const uint64_t hash = text_hash(text);
-
-    if (2 * copies->count >= copies->capacity && !slots_grow(copies))
-        return false;
-    uint64_t *slot = slot_find(copies, hash);
-
-    copies->count += *slot == 0;
-    *slot |= hash | (is_array ? KILN_SHAPES_ARRAY : KILN_SHAPES_SCALAR);
-    return true;
-}
-
-void
-sql_copies_free(struct sql_copies *copies)
-{
-    sqlite3_free(copies->slots);
-    *copies = (struct sql_copies){0};
-}
 
 /* ---- the columns that get copies ------------------------------------------------------------- */
 
@@ -214,7 +145,7 @@ sql_copy_shapes(const struct sql_row *row, const struct sql_column *column, sqli
     if (tag != SQL_TAG_NONE)
         *shapes_out = tag == SQL_TAG_ARRAY ? KILN_SHAPES_ARRAY : KILN_SHAPES_SCALAR;
     else if (sql_datum_of_value(value, &text))
-        *shapes_out = *slot_find(copies, text_hash(&text)) & KILN_SHAPES_BOTH;
+        *shapes_out = sql_copies_find(copies, &text);
     else
         rc = sql_no_memory(row->sql);
 out:

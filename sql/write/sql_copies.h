@@ -3,8 +3,8 @@
  * sql/write/sql_copies.h -- lets a copied text keep its shape: a scalar, or an array.
  *
  * A text that spells an array is stored as one where each row has its own shape.  That is wrong for
- * a *copy*: a value that the statement passes on from a column (sql/parse/sql_origin.h).  A copy
- * has a tag (sql/read/sql_tags.h), but SQLite drops that in the temporary table of most writes.  So
+ * a *copy*: a value that the statement passes on from a column (sql/resolve/sql_origin.h).  A copy
+ * has a tag (sql/catalog/sql_tags.h), but SQLite drops that in the temporary table of most writes.  So
  * a write also notes a hash of each such text that it reads, with the shapes that it had.  Only a
  * text that it has read in both shapes is ambiguous.
  *
@@ -15,12 +15,6 @@
 #define SQL_COPIES_H
 
 #include "sql/sql_common.h"
-
-struct sql_copies {
-    bool is_noting;  /* a write is running */
-    uint64_t *slots; /* a hash table; each has a hash, with its shapes in the lowest bits */
-    size_t count, capacity;
-};
 
 /* What a statement may store in one column. */
 struct sql_copy {
@@ -36,9 +30,6 @@ struct sql_row;
 struct sql_column;
 struct sql_table;
 
-/* Returns false if memory is short. */
-bool sql_copies_note(struct sql_copies *copies, const kiln_datum *text, bool is_array);
-void sql_copies_free(struct sql_copies *copies);
 /* errors: those of sql_origin_find. */
 kiln_status sql_copy_find(const struct sql_row *row, const struct sql_column *column,
                           struct sql_copy *copy_out);

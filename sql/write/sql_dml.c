@@ -153,17 +153,6 @@ has_json(const struct sql_node *clause)
 /* ---- upserts and RETURNING ------------------------------------------------------------------- */
 
 kiln_status
-sql_text_finish(kiln_sql *sql, sqlite3_str *text, kiln_status rc, char **text_out)
-{
-    bool failed = sqlite3_str_errcode(text) != SQLITE_OK;
-
-    *text_out = sqlite3_str_finish(text);
-    if (rc == KILN_TOOBIG)
-        return sql_fail(sql, rc, "too many SQL variables");
-    return rc == KILN_NOMEM || (rc == KILN_OK && failed) ? sql_no_memory(sql) : rc;
-}
-
-kiln_status
 sql_part_begin(const struct sql_write *write, const struct sql_node *statement, sqlite3_str *part)
 {
     const struct sql_node *with = sql_node_child(statement, TREE_WITH);

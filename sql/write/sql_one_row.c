@@ -5,7 +5,7 @@
  * SQLite evaluates CHECK, generated columns, index keys, RETURNING and DO UPDATE on it, with the
  * columns' affinities and collations.  A query that is stepped again gets the next such row.
  */
-#include "sql/parse/sql_sources.h"
+#include "sql/resolve/sql_sources.h"
 #include "sql/sql_write_internal.h"
 
 enum { SQLITE_HAVING_ALONE = 3039000 }; /* without GROUP BY */
@@ -17,12 +17,6 @@ struct cursor {
     const struct sql_row *source; /* may be NULL */
     struct sql_arena arena;
 };
-
-const char *
-sql_row_name(const struct sql_table *table, char name_out[SQL_ROW_NAME_BYTES])
-{
-    return sqlite3_snprintf(SQL_ROW_NAME_BYTES, name_out, "kiln$%u", table->container);
-}
 
 static int
 row_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *argv,

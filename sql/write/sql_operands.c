@@ -18,8 +18,8 @@
  *
  *     b = ?1 OR iif(((SELECT 'x' = (?1 COLLATE NOCASE))), b, '') = 'y'
  */
-#include "sql/parse/sql_sources.h"
-#include "sql/parse/sql_varying.h"
+#include "sql/resolve/sql_sources.h"
+#include "sql/resolve/sql_varying.h"
 #include "sql/sql_write_internal.h"
 
 /* In the order in which they take precedence. */

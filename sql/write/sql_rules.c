@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/write/sql_rules.c -- collects the rules of a table, and applies those about one row alone. */
-#include "sql/remote/sql_remote_alter.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- the session's state --------------------------------------------------------------------- */
@@ -92,17 +91,6 @@ sql_writing_free(kiln_sql *sql)
 }
 
 /* ---- loading --------------------------------------------------------------------------------- */
-
-int
-sql_column_of_part(const struct sql_table *table, const kiln_index_part *part)
-{
-    for (uint32_t i = 0; i < table->column_count && part->path_count == 0; i++) {
-        const struct sql_column *column = &table->columns[i];
-        if (column->path_count == 1 && column->path[0] == part->field && !column->repeated)
-            return (int)i;
-    }
-    return -1;
-}
 
 /* SQLite checks the INTEGER PRIMARY KEY, and then the newest index first. */
 static kiln_status

@@ -26,12 +26,6 @@ struct sql_scalar {
 
 /* ---- matching -------------------------------------------------------------------------------- */
 
-bool
-sql_column_is_plain(const struct sql_column *column)
-{
-    return !column->hidden && column->path_count == 1 && !sql_column_is_json(column);
-}
-
 int
 sql_plain_column(const struct sql_table *table, const struct sql_node *node)
 {

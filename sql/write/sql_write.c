@@ -7,7 +7,7 @@
  * needs more, such as triggers, is *guarded* by a kiln savepoint.
  */
 #include "kiln_feed.h"
-#include "sql/read/sql_record_column.h"
+#include "sql/catalog/sql_record_column.h"
 #include "sql/sql_write_internal.h"
 #include "sql/write/sql_twin_keys.h"
 

@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "sql/parse/sql_tree.h"
+#include "sql/syntax/sql_tree.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

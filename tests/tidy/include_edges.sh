@@ -52,7 +52,7 @@ done | sort | cut -c "$((${#root} + 2))-" |
             next
         }
         if (to == from) next
-        if (name ~ /_internal\.h$/ && from != "tests") {
+        if (name ~ /_internal\.h$/ && from != "tests" && !(to == "sql" && from ~ /^sql\//)) {
             wrong("\"" name "\" is internal to " to); next
         }
         if (((from, to) in allowed) || ((from, name) in allowed) || ((from, "*") in allowed)) next

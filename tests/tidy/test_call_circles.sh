@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# No circle of calls crosses a room of engine/, nor a folder of the library; and the check can fail.
+# No circle of calls crosses a room of engine/, a floor of sql/, or a folder of the library; and the check can fail.
 set -u
 check=$KILN_SRC/tests/tidy/call_circles.sh
 faults=0
@@ -28,6 +28,13 @@ done
 cp -P modules/*/*.o folders/engine/
 said=$(circles folders)
 [ -z "$said" ] || { echo "circles among the folders of the library:"; echo "$said"; faults=1; }
+
+for source in "$KILN_SRC"/sql/*/*.c; do
+    object=$KILN_BUILD/obj/${source#"$KILN_SRC"/} floor=floors/$(basename "${source%/*}")
+    [ "${source##*/}" = sql_extension.c ] || { mkdir -p "$floor" && ln -s "${object%.c}.o" "$floor/"; }
+done
+said=$(circles floors)
+[ -z "$said" ] || { echo "circles among the floors of sql/:"; echo "$said"; faults=1; }
 
 # canary WANTED -- what the check must say (good, bad) of the three rooms that stand below tree/
 canary() {

@@ -10,6 +10,9 @@
 #include "engine/records/codec/record.h"
 #include "ftk/buffer.h"
 
+/* A value begins with a mark if its first byte is at most this. */
+#define RECORD_MARK_LAST RECORD_MARK_FILLS
+
 /* Read the marks at the beginning of a value; *value_inout is then the body, or the directory.
  * false: they are malformed. */
 bool record_marks_get(kiln_slice *value_inout, struct record_stored *stored_out);

@@ -531,11 +531,12 @@ container_end(struct dict_entry *entry)
 static ftk_status
 container_put(struct dict *dict, const struct dict_container *model, struct index_plan *plan)
 {
+    const size_t bytes = sizeof(struct dict_container) + model->defaults.size + model->fills.size;
     struct dict_container *container = NULL;
     ftk_status rc;
 
     FTK_ASSERT(model->number != 0 && model->coll != 0);
-    rc = ftk_zalloc(sizeof(*container) + model->defaults.size + model->fills.size, (void **)&container);
+    rc = ftk_zalloc(bytes, (void **)&container);
     if (rc != FTK_OK) {
         if (plan != NULL)
             dict_entry_release(&plan->entry);

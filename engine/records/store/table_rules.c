@@ -224,7 +224,7 @@ row_need(struct table_rules *rules, const char *need)
     rules->needs[KILN_ROW_INSERT] = rules->needs[KILN_ROW_UPDATE] = need;
 }
 
-/* Does the name of a column have a mark of sql/schema/sql_marks.h?  Then it keeps every type. */
+/* Does the name of a column have a mark of sql/catalog/sql_marks.h?  Then it keeps every type. */
 static bool
 has_mark(const struct stored_sql *tokens)
 {

@@ -103,7 +103,8 @@ random_table(void)
     static const char *const types[] = {
         "", "INTEGER", "integer", "integer", "Int", "text", "varchar(30)", "DECIMAL ( 10, -2 )",
         "double  precision", "bigint /* x */ unsigned", "integer(5)", "\"INTEGER\"", "any", "Real",
-        "[integer]", "'text' big", "generated", "INTEGER GENERATED ALWAYS AS (2)", "\"integer\" \"x\""};
+        "[integer]", "'text' big", "generated", "INTEGER GENERATED ALWAYS AS (2)",
+        "\"integer\" \"x\""};
     static const char *const constraints[] = {
         "NOT NULL", "NOT NULL", "NULL", "PRIMARY KEY", "PRIMARY KEY AUTOINCREMENT",
         "PRIMARY KEY DESC", "UNIQUE", "CONSTRAINT u UNIQUE", "UNIQUE ON CONFLICT REPLACE",
@@ -113,8 +114,10 @@ random_table(void)
         "REFERENCES p(x, y)", "REFERENCES \"p\" (\"x\") DEFERRABLE INITIALLY DEFERRED",
         "REFERENCES t(a) ON DELETE SET NULL ON UPDATE CASCADE NOT DEFERRABLE",
         "REFERENCES p ON DELETE NO ACTION NOT NULL", "AS (1)", "CONSTRAINT n",
-        "GENERATED ALWAYS AS (3) STORED", "DEFAULT word", "DEFAULT +'a'", "DEFAULT .5", "DEFAULT NULL",
-        "PRIMARY KEY ASC ON CONFLICT REPLACE", "NOT NULL ON CONFLICT IGNORE", "UNIQUE ON CONFLICT FAIL",
+        "GENERATED ALWAYS AS (3) STORED", "DEFAULT word", "DEFAULT +'a'", "DEFAULT .5",
+        "DEFAULT NULL",
+        "PRIMARY KEY ASC ON CONFLICT REPLACE", "NOT NULL ON CONFLICT IGNORE",
+        "UNIQUE ON CONFLICT FAIL",
         "REFERENCES 'p' MATCH simple ON INSERT CASCADE", "DEFERRABLE INITIALLY IMMEDIATE"};
     static const char *const tails[] = {
         "", "", "", ", PRIMARY KEY (a)", ", PRIMARY KEY(b, a)", ", UNIQUE (a)", ", UNIQUE(a, a)",

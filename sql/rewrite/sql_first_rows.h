@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/rewrite/sql_first_rows.h -- corrections that let an ORDER BY with a LIMIT end early. */
+#ifndef SQL_FIRST_ROWS_H
+#define SQL_FIRST_ROWS_H
+
+#include "sql/syntax/sql_edits.h"
+#include "sql/resolve/sql_sources.h"
+
+/* Gives each query that needs it a bound.  *text_out is NULL if nothing changes. */
+kiln_status sql_first_rows_bound(kiln_sql *sql, const char *text, char **text_out);
+/* Adds the other edits for one SELECT.  They change no result. */
+void sql_first_rows_tune(const struct sql_sources *sources, const struct sql_node *select,
+                         struct sql_edits *edits);
+
+#endif

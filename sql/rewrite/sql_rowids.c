@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/rewrite/sql_rowids.c -- see sql/rewrite/sql_rowids.h. */
+#include "sql/rewrite/sql_rowids.h"
+
+#include "sql/syntax/sql_edits.h"
+#include "sql/resolve/sql_origin.h"
+
+#define SOURCE_ALIAS "kiln$source%u"
+
+/* What a source has under one of the three names. */
+enum meaning { NOTHING, ROWID, ALIAS, DECLARED };
+
+struct corrector {
+    struct sql_tracer tracer;
+    struct sql_edits edits;
+    bool *has_new_alias; /* for each source */
+};
+
+/* What the scopes that have been searched so far have under a name. */
+struct search {
+    const struct sql_node *column;
+    uint32_t rowids; /* the aliases count too */
+    bool has_alias;
+    uint32_t declared_count;
+    const struct sql_source *declared;
+};
+
+/* SQLite makes a subquery of a join in parentheses, and of a join in the FROM of an UPDATE.  That
+ * shows only the declared columns. */
+static bool
+is_nested(const struct sql_node *source)
+{
+    const struct sql_node *from = source->parent, *up = from->parent;
+
+    if (from->kind != TREE_FROM || from->count == 1)
+        return false;
+    if (up->kind == TREE_SOURCE)
+        return up != up->parent->first || sql_node_child(up, TREE_NAME) != NULL;
+    return up->kind == TREE_UPDATE;
+}
+
+/* In some builds of SQLite, a view or a subquery has a rowid that competes with a table's. */
+static bool
+subqueries_have_rowid(kiln_sql *sql)
+{
+    sqlite3_stmt *probe = NULL;
+    const int code = sqlite3_prepare_v2(sql->sqlite, "SELECT rowid FROM sqlite_master, (SELECT 1)",
+                                        -1, &probe, NULL);
+
+    sqlite3_finalize(probe);
+    return code == SQLITE_ERROR;
+}
+
+static bool
+native_has_column(kiln_sql *sql, const struct sql_source *source, const char *column)
+{
+    char schema[SQL_NAME_BYTES], table[SQL_NAME_BYTES];
+    const bool has_schema = source->schema.size > 0 && sql_token_name(source->schema, schema);
+
+    return sql_token_name(source->name, table) &&
+           sqlite3_table_column_metadata(sql->sqlite, has_schema ? schema : NULL, table, column,
+                                         NULL, NULL, NULL, NULL, NULL) == SQLITE_OK;
+}
+
+/* For a source that is not a table of kiln.  A table of WITH has no rowid. */
+static bool
+other_has_rowid(kiln_sql *sql, const struct sql_source *source)
+{
+    if (source->query != NULL)
+        return source->name.size == 0 && subqueries_have_rowid(sql);
+    if (sql_node_child(source->node, TREE_ROW) != NULL)
+        return !sql_token_names(source->name, "kiln_search") &&
+               !sql_token_names(source->name, "kiln_each");
+    if (native_has_column(sql, source, NULL)) /* it is a table, and no view */
+        return native_has_column(sql, source, "rowid");
+    return subqueries_have_rowid(sql);
+}
+
+static enum meaning
+table_meaning(const struct sql_table *table, const char *name)
+{
+    const int column = sql_column_find(table, name);
+
+    if (column >= 0)
+        return table->columns[column].alias ? ALIAS : DECLARED;
+    return table->without_rowid ? NOTHING : ROWID;
+}
+
+static kiln_status
+meaning_find(struct corrector *corrector, const struct sql_source *source, struct sql_token token,
+             enum meaning *meaning_out)
+{
+    kiln_sql *sql = corrector->tracer.sources.sql;
+    struct sql_origins origins;
+    char name[SQL_NAME_BYTES];
+    kiln_status rc;
+
+    *meaning_out = NOTHING;
+    (void)sql_token_name(token, name);
+    if (sql_source_is_own(sql, source)) {
+        SQL_TRY(sql_table_load(source->table));
+        *meaning_out = table_meaning(source->table, name);
+    } else {
+        SQL_TRY(sql_origins_of_source(&corrector->tracer, source, &origins));
+        if (sql_origins_named(origins, name) != NULL)
+            *meaning_out = DECLARED;
+        else if (other_has_rowid(sql, source))
+            *meaning_out = ROWID;
+    }
+    if (*meaning_out != DECLARED && is_nested(source->node))
+        *meaning_out = NOTHING;
+out:
+    return rc;
+}
+
+/* Does a join make the source's column one with that of an earlier source, whose value it has? */
+static bool
+is_merged_left(const struct sql_node *source, struct sql_token name)
+{
+    if ((source->op & TREE_RIGHT) != 0)
+        return false;
+    if (source->next != NULL && source->next->kind == TREE_USING)
+        SQL_EACH_CHILD (at, source->next)
+            if (sql_tokens_name_alike(at->name, name))
+                return true;
+    return (source->op & TREE_NATURAL) != 0;
+}
+
+static kiln_status
+scope_search(struct corrector *corrector, const struct sql_node *scope, struct search *search)
+{
+    const struct sql_sources *sources = &corrector->tracer.sources;
+    enum meaning meaning;
+    kiln_status rc = KILN_OK;
+
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++) {
+        if (at->scope != scope)
+            continue;
+        SQL_TRY(meaning_find(corrector, at, search->column->name, &meaning));
+        search->rowids += meaning == ROWID || meaning == ALIAS;
+        search->has_alias |= meaning == ALIAS;
+        if (meaning != DECLARED)
+            continue;
+        if (search->declared == NULL || !is_merged_left(at->node, search->column->name)) {
+            search->declared = at;
+            search->declared_count++;
+        }
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+ambiguity_fail(const struct corrector *corrector, struct sql_token name)
+{
+    return sql_fail(corrector->tracer.sources.sql, KILN_INVALID,
+                    "ambiguous column name: %.*s; write the name of its table before it",
+                    (int)name.size, name.text);
+}
+
+/* Would this qualifier, at the column's place, also name another source? */
+static bool
+is_shadowed(const struct sql_sources *sources, const struct search *search, struct sql_token name)
+{
+    const struct sql_node *scope = search->column;
+
+    while (scope != search->declared->scope) {
+        scope = sql_scope_of(scope);
+        SQL_ASSERT(scope != NULL);
+        for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
+            if (at->scope == scope && at != search->declared && sql_source_is_named(at, name))
+                return true;
+    }
+    return false;
+}
+
+static kiln_status
+column_qualify(struct corrector *corrector, const struct search *search)
+{
+    const struct sql_node *source = search->declared->node;
+    const struct sql_token name = sql_source_name(source);
+    const struct sql_span start = {search->column->span.text, search->column->span.text};
+
+    if (search->declared_count > 1)
+        return ambiguity_fail(corrector, search->column->name);
+    if (name.size > 0 && is_shadowed(&corrector->tracer.sources, search, name))
+        return ambiguity_fail(corrector, search->column->name);
+    if (name.size > 0) {
+        sql_edit_replace(&corrector->edits, start,
+                         sqlite3_mprintf(" %.*s.", (int)name.size, name.text));
+        return KILN_OK;
+    }
+    if (!corrector->has_new_alias[source->number])
+        sql_edit_append(&corrector->edits, source->span.end,
+                        sqlite3_mprintf(" AS " SOURCE_ALIAS " ", source->number));
+    corrector->has_new_alias[source->number] = true;
+    sql_edit_replace(&corrector->edits, start,
+                     sqlite3_mprintf(" " SOURCE_ALIAS ".", source->number));
+    return KILN_OK;
+}
+
+static bool
+is_bare_rowid(const struct sql_node *column)
+{
+    return column->qualifier.size == 0 && sql_token_names_rowid(column->name);
+}
+
+/* The name means a result, whose value takes its place. */
+static kiln_status
+result_substitute(struct corrector *corrector, const struct sql_node *column,
+                  const struct sql_node *result)
+{
+    if (sql_scope_of(column) != sql_scope_of(result))
+        return ambiguity_fail(corrector, column->name);
+    SQL_EACH_NODE (at, result, TREE_BIT(TREE_COLUMN))
+        if (is_bare_rowid(at))
+            return ambiguity_fail(corrector, at->name);
+    char *value = sql_copy_numbered(result->first);
+
+    sql_edit_replace(&corrector->edits, column->span,
+                     value != NULL ? sqlite3_mprintf("(%z)", value) : NULL);
+    return KILN_OK;
+}
+
+/* A whole term of an ORDER BY is first sought among the names of the results. */
+static bool
+orders_by_result(const struct sql_node *column)
+{
+    const struct sql_node *key = column->parent;
+
+    while (key->kind == TREE_COLLATE || key->kind == TREE_PARENS)
+        key = key->parent;
+    if (key->kind != TREE_KEY || key->parent->parent->kind != TREE_QUERY)
+        return false;
+    const struct sql_node *select = sql_query_select(key->parent->parent);
+
+    return select == NULL || sql_result_named(select, column->name) != NULL;
+}
+
+static kiln_status
+column_correct(struct corrector *corrector, const struct sql_node *column)
+{
+    struct search search = {.column = column};
+    kiln_status rc = KILN_OK;
+
+    for (const struct sql_node *scope = column; (scope = sql_scope_of(scope)) != NULL;) {
+        const struct sql_node *result = sql_scope_alias(scope, column);
+
+        SQL_TRY(scope_search(corrector, scope, &search));
+        if (search.declared != NULL)
+            return search.has_alias ? column_qualify(corrector, &search) : KILN_OK;
+        if (search.rowids == 1)
+            return KILN_OK;
+        if (result != NULL)
+            return search.has_alias ? result_substitute(corrector, column, result) : KILN_OK;
+    }
+    if (search.has_alias)
+        rc = ambiguity_fail(corrector, column->name);
+out:
+    return rc;
+}
+
+/* USING takes the first table on its left that has the name, and the table on its right. */
+static kiln_status
+using_check(struct corrector *corrector, const struct sql_node *name)
+{
+    const struct sql_sources *sources = &corrector->tracer.sources;
+    const struct sql_node *using = name->parent;
+    bool is_declared = false;
+    enum meaning meaning;
+    kiln_status rc = KILN_OK;
+
+    for (const struct sql_node *at = using->parent->first; at != using; at = at->next) {
+        if (at->kind != TREE_SOURCE || sources->items[at->number].scope == NULL)
+            continue;
+        SQL_TRY(meaning_find(corrector, &sources->items[at->number], name->name, &meaning));
+        is_declared |= meaning == DECLARED;
+        if (meaning == ALIAS && (!is_declared || at->next == using))
+            return sql_fail(sources->sql, KILN_INVALID,
+                            "cannot join using column %.*s, which is also the rowid of a table in "
+                            "this join; use ON",
+                            (int)name->name.size, name->name.text);
+    }
+out:
+    return rc;
+}
+
+kiln_status
+sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out)
+{
+    struct corrector corrector = {0};
+    const struct sql_sources *sources = &corrector.tracer.sources;
+    kiln_status rc;
+
+    *text_out = NULL;
+    if (!sql_contains(text, "oid") && !sql_contains(text, "rowid"))
+        return KILN_OK;
+    SQL_TRY(sql_tracer_begin(sql, text, &corrector.tracer));
+    if (sources->count < 2 || !sources->tree->is_whole)
+        goto out;
+    corrector.has_new_alias = sql_alloc(sources->count * sizeof(bool));
+    SQL_TRY(corrector.has_new_alias != NULL ? KILN_OK : sql_no_memory(sql));
+    SQL_EACH_NODE (at, sources->tree->root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME)) {
+        if (!is_bare_rowid(at))
+            continue;
+        if (at->parent->kind == TREE_USING)
+            SQL_TRY(using_check(&corrector, at));
+        else if (at->kind == TREE_COLUMN && !orders_by_result(at))
+            SQL_TRY(column_correct(&corrector, at));
+    }
+out:
+    rc = sql_edits_finish(sql, &corrector.edits, sources->tree, rc, text_out);
+    sqlite3_free(corrector.has_new_alias);
+    sql_tracer_end(&corrector.tracer);
+    return rc;
+}

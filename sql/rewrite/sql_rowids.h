@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/rewrite/sql_rowids.h -- gives the names rowid, oid and _rowid_ their meaning in SQLite.
+ *
+ * A table with an INTEGER PRIMARY KEY has these names as hidden columns, its *aliases*, because a
+ * key of 0 or below is no record id.  SQLite resolves a hidden column like a declared one.  A real
+ * rowid ranks lower: it yields to a declared column of any table in its scope, and it counts only
+ * if no other table there has a rowid.  So with docs(oid) and notes(id INTEGER PRIMARY KEY),
+ *
+ *     SELECT oid FROM docs, notes      becomes      SELECT docs.oid FROM docs, notes
+ *
+ * A WITHOUT ROWID table needs no correction, because its virtual table has no rowid either.
+ * Neither does a program's own connection, which writes nothing: there the rowid is the key itself.
+ */
+#ifndef SQL_ROWIDS_H
+#define SQL_ROWIDS_H
+
+#include "sql/sql_internal.h"
+
+/* *text_out is NULL if nothing changes.
+ * errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */
+kiln_status sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out);
+
+#endif
