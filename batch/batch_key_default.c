@@ -14,6 +14,7 @@
 #include "protocol/partitions/partition_map.h"
 #include "protocol/partitions/partition_schema.h"
 #include "sql/sql_partitions.h"
+#include "sql/syntax/sql_tree.h"
 
 /* A draw is a partition's own with the probability 1/modulus, so all fail with e^-32. */
 enum { DRAWS_PER_MODULUS = 32, VALUE_BYTES_MAX = 1 << 20 };
@@ -26,27 +27,6 @@ struct draw {
     sqlite3_stmt *statement; /* NULL: the key has no DEFAULT that can be evaluated */
     const struct partition_field *field;
 };
-
-/* `column` is a column's part of a CREATE TABLE. */
-static bool
-expression_find(struct sql_span column, struct sql_span *expression_out)
-{
-    static const char *const ends[] = {"NOT",     "NULL",       "PRIMARY",    "UNIQUE", "CHECK",
-                                       "COLLATE", "REFERENCES", "CONSTRAINT", NULL};
-    struct sql_token at = sql_token_at(column.text);
-
-    while (at.text < column.end && !sql_token_is(at, "DEFAULT")) /* not that of SET DEFAULT */
-        at = sql_token_skip(sql_token_is(at, "SET") ? sql_token_after(at) : at);
-    if (at.text >= column.end)
-        return false;
-    at = sql_token_after(at);
-    expression_out->text = at.text;
-    do
-        at = sql_token_skip(at);
-    while (at.text < column.end && !sql_token_among(at, ends));
-    expression_out->end = at.text < column.end ? at.text : column.end;
-    return true;
-}
 
 /* Returns NULL for a container without one.  Free it with sqlite3_free. */
 static char *
@@ -66,17 +46,20 @@ static char *
 query_make(const struct partition_schema *schema, const struct partition_container *container)
 {
     char *declaration = declaration_copy(schema, container->id), *query = NULL;
-    struct sql_token list = sql_token_at(declaration != NULL ? declaration : "");
     const char *name = partition_field_of(schema, container->key)->name;
-    struct sql_span column, expression;
+    struct sql_tree *tree = NULL;
 
-    while (list.kind != SQL_END && !sql_token_is(list, "("))
-        list = sql_token_after(list);
-    while (query == NULL && sql_list_next(&list, &column))
-        if (sql_token_names(sql_token_at(column.text), name) &&
-            expression_find(column, &expression))
-            query = sqlite3_mprintf("SELECT %.*s", (int)(expression.end - expression.text),
-                                    expression.text);
+    if (declaration == NULL ||
+        sql_tree_parse_definition(sql_span_of(declaration), &tree) != KILN_OK)
+        goto out;
+    SQL_EACH_NODE (item, tree->root, TREE_BIT(TREE_ITEM)) {
+        const struct sql_node *given = sql_item_constraint(item, CONSTRAINT_DEFAULT);
+
+        if (query == NULL && given != NULL && sql_token_names(item->name, name))
+            query = sqlite3_mprintf("SELECT (%.*s)", (int)given->name.size, given->name.text);
+    }
+out:
+    sql_tree_release(tree);
     sqlite3_free(declaration);
     return query;
 }

@@ -16,6 +16,7 @@
 #include "ftk/mem.h"
 #include "protocol/partitions/partition_columns.h"
 #include "sql/catalog/sql_marks.h"
+#include "sql/syntax/sql_tree.h"
 
 enum { UNKNOWN_RECORDS = 20000 };
 
@@ -151,26 +152,15 @@ rowid_name(const struct remote_table *table)
     return NULL;
 }
 
-static bool
-has_collation(const char *declaration)
-{
-    for (struct sql_token at = sql_token_at(declaration); at.kind != SQL_END;
-         at = sql_token_after(at))
-        if (sql_token_is(at, "COLLATE") &&
-            !sql_token_is(sql_token_after(at), "\"" SQL_TIME_COLLATION "\""))
-            return true;
-    return false;
-}
-
 /* SQLite's rule, for the tokens of a declared type.  Without one, there is no affinity. */
 static bool
-has_numeric_affinity(struct sql_token first, const char *end)
+has_numeric_affinity(struct sql_token type)
 {
     static const char *const others[] = {"%CHAR%", "%CLOB%", "%TEXT%", "%BLOB%"};
     char word[SQL_NAME_BYTES];
     bool is_numeric = false, is_other = false;
 
-    for (struct sql_token at = first; at.text < end && !sql_token_is(at, "COLLATE");
+    for (struct sql_token at = sql_token_at(type.text); at.text < type.text + type.size;
          at = sql_token_after(at)) {
         (void)sql_token_name(at, word);
         if (sqlite3_strlike("%INT%", word, 0) == 0)
@@ -182,24 +172,31 @@ has_numeric_affinity(struct sql_token first, const char *end)
     return is_numeric && !is_other;
 }
 
-static void
-affinities_find(struct remote_table *table)
+static ftk_status
+declaration_read(struct remote_table *table)
 {
-    struct sql_token list = sql_token_at(table->declaration);
-    struct sql_span item;
+    struct remote_column *column = table->columns;
+    struct sql_tree *tree;
 
-    while (list.kind != SQL_END && !sql_token_is(list, "("))
-        list = sql_token_after(list);
-    for (uint32_t i = 0; i < table->column_count && sql_list_next(&list, &item); i++) {
-        const struct sql_token type = sql_token_after(sql_token_at(item.text));
-        struct remote_column *column = &table->columns[i];
+    if (sql_tree_parse_definition(sql_span_of(table->declaration), &tree) != KILN_OK)
+        return FTK_FAIL(FTK_NOMEM, "out of memory");
+    table->collated = false;
+    SQL_EACH_NODE (item, tree->root, TREE_BIT(TREE_ITEM)) {
+        const struct sql_node *collation = sql_item_constraint(item, CONSTRAINT_COLLATE);
 
-        if (column->type != 0)
-            continue;
-        column->converts = has_numeric_affinity(type, item.end);
-        column->lacks |= sql_mark_read(item.text);
-        column->is_widened = column->lacks != 0;
+        if (column == table->columns + table->column_count)
+            break;
+        if (collation != NULL && !sql_token_names(collation->name, SQL_TIME_COLLATION))
+            table->collated = true;
+        if (column->type == 0) {
+            column->converts = has_numeric_affinity(item->qualifier);
+            column->lacks |= sql_mark_read(item->name.text);
+            column->is_widened = column->lacks != 0;
+        }
+        column++;
     }
+    sql_tree_release(tree);
+    return FTK_OK;
 }
 
 /* The INTEGER PRIMARY KEY, if the column rowid or _rowid_ is an alias of it; otherwise -1. */
@@ -237,7 +234,6 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     if (table->described->count != 3)
         FTK_TRY(client_answer_malformed());
     table->declaration = table->described->elements[1].data;
-    table->collated = has_collation(table->declaration);
     list = &table->described->elements[2];
     container = partition_container_find(&table->sql->schema,
                                          client_reply_span(&table->described->elements[0]));
@@ -259,7 +255,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container->id_field == column[2].integer && table->id_column < 0)
             table->id_column = (int)table->column_count;
     }
-    affinities_find(table);
+    FTK_TRY(declaration_read(table));
     if (table->declared)
         FTK_TRY(client_sql_hidden_add(table, aliased_column(list)));
     if (container != NULL)

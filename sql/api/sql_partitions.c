@@ -2,9 +2,10 @@
 /* sql/api/sql_partitions.c -- tables with imposed columns; sessions without a database. */
 #include <assert.h>
 
-#include "sql/resolve/sql_functions.h"
 #include "sql/read/sql_forms.h"
+#include "sql/resolve/sql_functions.h"
 #include "sql/sql_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 static kiln_status
 table_take(kiln_sql *sql, const char *name, struct sql_table **table_out)
@@ -184,24 +185,27 @@ sql_bare_parameter_note(kiln_sql *sql, const kiln_datum *value)
 
 /* ---- comparisons in a session without a database ---- */
 
-/* `item` is the column's part of the declaration. */
+/* `item` is the column's part of the declaration, or NULL. */
 static struct sql_column
-bare_column(const struct sql_bare_column *given, struct sql_span item)
+bare_column(const struct sql_bare_column *given, const struct sql_node *item)
 {
     struct sql_column column = {
         .name = (char *)(uintptr_t)given->name, .type = given->type, .lacks = given->lacks};
-    struct sql_token type = sql_token_after(sql_token_at(item.text));
     char name[SQL_NAME_BYTES];
 
-    for (struct sql_token at = type; at.kind != SQL_END && at.text < item.end;
+    if (item == NULL)
+        return column;
+    const struct sql_node *collation = sql_item_constraint(item, CONSTRAINT_COLLATE);
+    const struct sql_token type = sql_token_at(item->qualifier.text);
+
+    for (struct sql_token at = type; at.text < item->qualifier.text + item->qualifier.size;
          at = sql_token_after(at)) {
         column.repeated |= given->type == KILN_GROUP && sql_token_is(at, "ARRAY");
         column.may_repeat |= given->type == KILN_GROUP && sql_token_is(at, "MAYBE");
         column.hidden |= sql_token_is(at, "HIDDEN");
-        if (column.collation == NULL && sql_token_is(at, "COLLATE") &&
-            sql_token_name(sql_token_after(at), name))
-            column.collation = sqlite3_mprintf("%s", name);
     }
+    if (collation != NULL && sql_token_name(collation->name, name))
+        column.collation = sqlite3_mprintf("%s", name);
     if (column.repeated && sql_token_name(type, name))
         column.type = sql_type_fixed(name);
     column.repeated &= !column.may_repeat;
@@ -210,20 +214,25 @@ bare_column(const struct sql_bare_column *given, struct sql_span item)
 
 /* Describe the columns as the session's tables, sorted by name as sql_table_find needs them.
  * Each array has room for `count` elements, and the names are borrowed. */
-static void
+static kiln_status
 bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count,
                 struct sql_table *table, struct sql_column *columns)
 {
     for (size_t first = 0, end = 0; first < count; first = end, table++) {
-        size_t at = sql->table_count++;
-        struct sql_token list = sql_token_at(given[first].declaration);
-        struct sql_span item;
+        struct sql_tree *tree;
+        const kiln_status rc =
+            sql_tree_parse_definition(sql_span_of(given[first].declaration), &tree);
 
-        while (list.kind != SQL_END && list.text[0] != '(')
-            list = sql_token_after(list);
-        for (; end < count && given[end].table == given[first].table; end++)
-            columns[end] = bare_column(
-                &given[end], sql_list_next(&list, &item) ? item : (struct sql_span){"", ""});
+        if (rc != KILN_OK)
+            return sql_tree_status(sql, rc);
+        const struct sql_node *item = sql_node_child(tree->root->first, TREE_ITEM);
+        size_t at = sql->table_count++;
+
+        for (; end < count && given[end].table == given[first].table; end++) {
+            columns[end] = bare_column(&given[end], item);
+            item = item != NULL ? item->next : NULL;
+        }
+        sql_tree_release(tree);
         *table = (struct sql_table){.name = (char *)(uintptr_t)given[first].table,
                                     .loaded = true,
                                     .columns = columns + first,
@@ -234,6 +243,7 @@ bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count
     }
     for (size_t i = 0; i < sql->table_count; i++) /* for notes */
         sql->tables[i]->container = (kiln_container)i;
+    return KILN_OK;
 }
 
 static kiln_status
@@ -274,7 +284,7 @@ sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *column
     sql->tables = sql_alloc(count * sizeof(void *));
     if (tables == NULL || described == NULL || sql->tables == NULL)
         SQL_TRY(sql_no_memory(sql));
-    bare_tables_set(sql, columns, count, tables, described);
+    SQL_TRY(bare_tables_set(sql, columns, count, tables, described));
     for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
         SQL_TRY(bare_view_correct(sql, view + at));
     sql->keeps_where = keeps_where;

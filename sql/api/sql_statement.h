@@ -3,6 +3,7 @@
 #ifndef SQL_STATEMENT_H
 #define SQL_STATEMENT_H
 
+#include "internal/kiln_sql_frontend.h"
 #include "sql/sql_write_internal.h"
 
 enum kind {

@@ -118,6 +118,17 @@ sql_node_child(const struct sql_node *node, enum sql_kind kind)
 }
 
 const struct sql_node *
+sql_item_constraint(const struct sql_node *item, enum sql_constraint op)
+{
+    const struct sql_node *found = NULL;
+
+    SQL_EACH_CHILD (constraint, item)
+        if (constraint->op == op)
+            found = constraint;
+    return found;
+}
+
+const struct sql_node *
 sql_node_bare(const struct sql_node *node)
 {
     while (node->kind == TREE_PARENS)

@@ -244,6 +244,8 @@ int sql_conflict_of(struct sql_token token);
 bool sql_node_orders(const struct sql_node *node);
 /* Is it a call of one of these functions?  The list ends with NULL. */
 bool sql_node_calls(const struct sql_node *node, const char *const *names);
+/* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */
+const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql_constraint op);
 /* The first child of a kind; NULL if there is none, or `node` is NULL. */
 const struct sql_node *sql_node_child(const struct sql_node *node, enum sql_kind kind);
 /* The value without the PARENS around it. */
