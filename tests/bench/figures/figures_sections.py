@@ -214,7 +214,7 @@ SECTIONS = {
         {"statements that ORMs write, by CPU time|lead over `sqlite3`": {
             "the median shape": line(r"\d+ shapes: median #", "{:inverse}"),
             "the worst shape": line(r"\d+ shapes: .* worst #", "{:inverse}"),
-            "UPDATE by key": line("update-key # # #", "{2:inverse}"),
+            "UPDATE by key in short transactions": line("update-key # # #", "{2:inverse}"),
             "UPDATE of all rows": line("bulk-update # # #", "{2:inverse}")}}, rounds=3),
     "features": Section(
         ["tests/bench/python/shapebench.py --set fresh"],

@@ -31,7 +31,10 @@ def results(output: Output, part: str, cell: str) -> list[Result]:
         f"median {part} {cell} {engine}: # ops/s, from # to #, p99 # us"))
         for engine in re.findall(rf"^median {part} {cell} (?!locking)(\w+):", output.text, re.M)}
     own, mapping = found.pop("kiln"), [found.pop("mapping")] if part == "nosync" else []
-    return [own, sorted(found.values(), key=lambda result: result.median)[-1], *mapping]
+    peers = list(found.values())
+    if cell.startswith("C:"):  # it only reads, so a power cut cannot corrupt the mapping
+        peers += [result._replace(engine="lmdb") for result in mapping]
+    return [own, sorted(peers, key=lambda result: result.median)[-1], *mapping]
 
 
 def cells(own: Result, peer: Result, *mapping: Result) -> Cells:
