@@ -77,6 +77,7 @@ struct sql_write {
     bool finds_by_update; /* it is a DELETE, but `main` is an UPDATE */
     bool finds_by_delete; /* it is an UPDATE by `again`, but `main` is a DELETE */
     bool joins;           /* it is an UPDATE with FROM, which may find a row several times */
+    bool may_aggregate;   /* ... and its SET calls a function */
     bool clears;          /* it is a DELETE of all rows, whose `main` calls SQL_CLEAR_FUNCTION */
     uint32_t parameter_count;
 
@@ -275,6 +276,16 @@ struct sql_writing {
     int halt_code;
     char halt_message[SQL_MESSAGE_BYTES];
 };
+
+/* In an aggregate, SQLite reads a column once, both for the SET and to keep it.  So the table must
+ * return its value, whatever sqlite3_vtab_nochange says. */
+static inline bool
+sql_write_may_aggregate(const kiln_sql *sql)
+{
+    const struct sql_write *write = sql->writing != NULL ? sql->writing->running : NULL;
+
+    return write != NULL && write->may_aggregate;
+}
 
 /* Sets sql->writing. */
 kiln_status sql_writing_begin(kiln_sql *sql);

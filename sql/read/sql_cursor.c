@@ -20,6 +20,7 @@
 #include "sql/read/sql_unconverted.h"
 #include "sql/sql_assert.h"
 #include "sql/sql_for_update.h"
+#include "sql/sql_write_internal.h"
 
 enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
 enum {
@@ -430,7 +431,7 @@ run_begin(struct cursor *cursor, sqlite3_value **argv)
     cursor->key_count = 0;
     cursor->touched = false;
     plan->ties = 0;
-    cursor->may_keep = plan->choice.used == UINT64_MAX;
+    cursor->may_keep = plan->choice.used == UINT64_MAX && !sql_write_may_aggregate(cursor->sql);
     cursor->measures = (plan->choice.flags & SQL_PLAN_MEASURES) != 0;
     cursor->wanted = rows_wanted(&plan->choice, argv);
     if ((plan->choice.flags & SQL_PLAN_REFUSED) != 0)

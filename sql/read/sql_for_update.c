@@ -2,9 +2,9 @@
 /* sql/read/sql_for_update.c -- see sql_for_update.h. */
 #include "sql/sql_for_update.h"
 
-#include "sql/syntax/sql_tree.h"
 #include "sql/catalog/sql_record_column.h"
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 #define NOWAIT "/* kiln: NOWAIT */"
 #define SKIP_LOCKED "/* kiln: SKIP LOCKED */"
@@ -93,21 +93,9 @@ query_find(const struct sql_tree *tree, const char *mark)
 static bool
 is_plain(const struct sql_node *query, const struct sql_node *select)
 {
-    static const char *const aggregates[] = {"count", "sum", "total", "avg", "group_concat", NULL};
-    static const char *const extremes[] = {"min", "max", NULL};
-    const struct sql_node *results = sql_node_child(select, TREE_RESULTS), *at = results;
-
-    if (select->is_distinct || sql_node_child(select, TREE_GROUP) != NULL ||
-        sql_query_names_outer(query))
-        return false;
-    while (at != NULL) {
-        if (at->kind == TREE_WINDOW || sql_node_calls(at, aggregates))
-            return false;
-        if (sql_node_calls(at, extremes) && at->count == 1)
-            return false;
-        at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(results, at);
-    }
-    return true;
+    return !select->is_distinct && sql_node_child(select, TREE_GROUP) == NULL &&
+           !sql_query_names_outer(query) &&
+           !sql_node_aggregates(sql_node_child(select, TREE_RESULTS));
 }
 
 static bool

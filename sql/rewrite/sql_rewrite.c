@@ -14,14 +14,14 @@
  * - Comparisons with a program's function that may be random call it only once (sql_varying.c).
  * - Comparisons of indexed expressions get hints (sql_index_use.h).
  */
-#include "sql/resolve/sql_allowed.h"
-#include "sql/syntax/sql_edits.h"
-#include "sql/rewrite/sql_first_rows.h"
 #include "sql/read/sql_index_use.h"
-#include "sql/rewrite/sql_joins.h"
-#include "sql/rewrite/sql_rowids.h"
+#include "sql/resolve/sql_allowed.h"
 #include "sql/resolve/sql_varying.h"
+#include "sql/rewrite/sql_first_rows.h"
+#include "sql/rewrite/sql_joins.h"
 #include "sql/rewrite/sql_partial.h"
+#include "sql/rewrite/sql_rowids.h"
+#include "sql/syntax/sql_edits.h"
 
 /* ---- the tables of a statement --------------------------------------------------------------- */
 
@@ -56,6 +56,16 @@ is_limited_join(const struct sql_node *update)
     return update->last->kind == TREE_LIMIT || update->last->kind == TREE_ORDER;
 }
 
+/* Does a trigger of SQLite's own run this UPDATE?  sql_write_may_aggregate could not tell. */
+static bool
+is_aggregating_step(const struct sql_node *update)
+{
+    return update->kind == TREE_UPDATE && update->parent->kind == TREE_OTHER &&
+           sql_token_defines(sql_token_at(update->parent->span.text)) &&
+           sql_node_child(update, TREE_FROM) != NULL &&
+           sql_node_aggregates(sql_node_child(update, TREE_SET));
+}
+
 static kiln_status
 source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits *edits)
 {
@@ -74,6 +84,10 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return sql_fail(sql, KILN_INVALID,
                         "an UPDATE with FROM cannot have a LIMIT or an ORDER BY; "
                         "select the keys in a subquery");
+    if (is_aggregating_step(source->node->parent))
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "a temporary trigger cannot have an aggregate in the SET of an UPDATE "
+                        "with FROM; write it in a subquery");
     if (source->schema.size == 0 && sql_has_attached(sql) && !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));

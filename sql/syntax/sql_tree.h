@@ -244,6 +244,8 @@ int sql_conflict_of(struct sql_token token);
 bool sql_node_orders(const struct sql_node *node);
 /* Is it a call of one of these functions?  The list ends with NULL. */
 bool sql_node_calls(const struct sql_node *node, const char *const *names);
+/* Does it call a window function or a common aggregate, outside its subqueries? */
+bool sql_node_aggregates(const struct sql_node *top);
 /* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */
 const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql_constraint op);
 /* The first child of a kind; NULL if there is none, or `node` is NULL. */

@@ -295,6 +295,7 @@ update_compile(struct compiler *compiler)
 
     names_mark(compiler);
     write->joins = sql_node_child(compiler->statement, TREE_FROM) != NULL;
+    write->may_aggregate = write->joins && sql_node_has(set, TREE_CALL);
     if (write->joins)
         return KILN_OK;
     const bool reads_itself = may_read(write->sql, set, write->table) ||
