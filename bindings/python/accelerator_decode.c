@@ -9,7 +9,6 @@ struct member {
     PyObject *group;
     PyObject *key;    /* from a mark, or NULL */
     PyObject *lists;  /* a list of the open lists, or NULL */
-    PyObject *fields; /* a dict from the names of arrays to their fields, or NULL */
     kiln_field field; /* of the last item */
 };
 
@@ -30,7 +29,6 @@ members_truncate(struct decoder *decoder, uint32_t count)
         Py_DECREF(member->group);
         Py_XDECREF(member->key);
         Py_XDECREF(member->lists);
-        Py_XDECREF(member->fields);
     }
 }
 
@@ -61,29 +59,6 @@ list_open(struct member *member, PyObject *list)
     if (member->lists == NULL)
         member->lists = PyList_New(0);
     return member->lists != NULL && PyList_Append(member->lists, list) == 0;
-}
-
-/* An array without values may belong to a shared field that a local one has hidden since.  The
- * local field has the higher number, and its value replaces that array. */
-static bool
-hidden_drop(struct member *member, PyObject *name, bool opens)
-{
-    PyObject *earlier =
-        member->fields != NULL ? PyDict_GetItemWithError(member->fields, name) : NULL;
-
-    if (earlier != NULL && PyLong_AsUnsignedLong(earlier) >= member->field)
-        return true;
-    if (earlier != NULL && PyDict_SetItem(member->group, name, Py_None) != 0)
-        return false;
-    if (earlier == NULL && (!opens || member->field == 0))
-        return true;
-    if (member->fields == NULL)
-        member->fields = PyDict_New();
-    PyObject *field = member->fields != NULL ? PyLong_FromUnsignedLong(member->field) : NULL;
-    const bool ok = field != NULL && PyDict_SetItem(member->fields, name, field) == 0;
-
-    Py_XDECREF(field);
-    return ok;
 }
 
 /* A name that recurs in its group makes a list of its values. */
@@ -125,8 +100,7 @@ value_take(struct decoder *decoder, const kiln_item *item, PyObject *value)
     PyObject *name = member->key != NULL ? member->key : name_of(decoder, item->field);
 
     member->key = NULL;
-    const bool ok = name != NULL && hidden_drop(member, name, PyList_CheckExact(value)) &&
-                    named_take(member, name, value);
+    const bool ok = name != NULL && named_take(member, name, value);
 
     Py_XDECREF(name);
     return ok;

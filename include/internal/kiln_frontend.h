@@ -246,6 +246,7 @@ enum { KILN_QUERY_NAN_MISSING = 1 << 30 };
  *
  * A mark is an item of type KILN_MARK.  `integer` is its kind, and `field` is the field of its
  * member.  That is 0 for a member without a value whose key names no field; it begins with a KEY.
+ * A KILN_EDIT_REMOVE whose only item is that KEY removes such a member.  Its path names the group.
  */
 enum {
     KILN_MARK_OPEN = 1,   /* an array begins */

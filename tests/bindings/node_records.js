@@ -130,6 +130,16 @@ test('a value replaces an empty array whose field it hides', scratch((txn) => {
     assert.deepEqual(ids.map((id) => list.get(id).c), [5, [5, 6], 5]);
 }));
 
+test('a patch removes a member without values, whose field is hidden or missing', scratch((txn) => {
+    txn.container('others', {create: true}).add({c: 'text'});
+    const list = created(txn), id = list.add({c: [null], q: [[]], r: null, g: [{q: null}, {q: []}]});
+    list.add({c: 1});
+    list.patch(id, [{remove: ['g', 'none', 'q']}, {remove: ['g', 1, 'q']}, {remove: 'c'}]);
+    assert.deepEqual(list.get(id), {q: [[]], r: null, g: [{q: null}, {}]});
+    list.patch(id, [{remove: 'q'}, {set: 'r', value: null}, {remove: ['g', 7, 'q']}]);
+    assert.deepEqual(list.get(id), {g: [{q: null}, {}]});
+}));
+
 test('names belong to their database and to their version of it', () => {
     const names = ['one', 'two', 'three'], dbs = names.map(() => kiln.openMemory());
     for (let round = 0; round < 3; round++) {

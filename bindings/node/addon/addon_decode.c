@@ -22,7 +22,7 @@ enum node_kind { NODE_NULL, NODE_ITEM, NODE_LIST };
 struct node {
     enum node_kind kind;
     uint32_t name;               /* of a member; 0 for an element of an array */
-    uint32_t item;               /* the index of its first item */
+    uint32_t item;               /* of NODE_ITEM: its index */
     uint32_t parent;             /* the list that has it */
     uint32_t next;               /* in that list */
     uint32_t first, last, count; /* of NODE_LIST: the members of a group, or an array's elements */
@@ -82,16 +82,6 @@ member_find(const struct decoder *decoder, uint32_t group, uint32_t name)
     return decoder->nodes[owner].name == name ? owner : 0;
 }
 
-/* An array without values may belong to a shared field that a local one has hidden since.  The
- * local field has the higher number, and its value replaces that array. */
-static bool
-is_hidden(const struct decoder *decoder, const struct node *member, const struct node *later)
-{
-    const kiln_field field = decoder->items[member->item].field;
-
-    return member->kind == NODE_LIST && field != 0 && field < decoder->items[later->item].field;
-}
-
 /* A name that recurs makes an array of its values, in which a null counts for nothing.  Returns
  * the node that has the value; for an array, the one that gets its elements. */
 static uint32_t
@@ -106,9 +96,8 @@ member_take(struct decoder *decoder, uint32_t group, uint32_t name, struct node 
         return index;
     }
     struct node *member = &decoder->nodes[index];
-    if (member->kind == NODE_NULL || is_hidden(decoder, member, &value)) {
+    if (member->kind == NODE_NULL) {
         member->kind = value.kind;
-        member->first = member->last = member->count = 0;
         member->item = value.item;
         return index;
     }

@@ -129,8 +129,41 @@ edit_items_add(struct encoder *encoder, uint32_t kind, const struct given_edit *
     }
 }
 
-/* A set or a removal whose last step has no position means all occurrences.  The removal of all
- * occurrences of an unknown field gets no steps. */
+/* A name without a field may still have a null or an array without values.  The removal then has
+ * the name as a KEY mark, and its path names the group.  With an unknown group it gets neither. */
+static bool
+key_removal_add(struct encoder *encoder, const struct given_edit *given, kiln_edit *edit)
+{
+    struct addon *addon = encoder->addon;
+    kiln_item field, *key;
+
+    for (const struct cell *at = given->path + 1; at != given->name;
+         at = cell_next(cell_next(at))) {
+        const struct cell *nth = cell_next(at);
+
+        if (!addon_encode_field(encoder, at, 0, &field))
+            return false;
+        if (field.field == 0) {
+            addon->nodes.size -= edit->path_count * sizeof(kiln_step);
+            edit->path_count = 0;
+            return true;
+        }
+        kiln_step *step = addon_buffer_add(addon, &addon->nodes, sizeof(*step));
+
+        if (step == NULL)
+            return false;
+        *step = (kiln_step){field.field, nth->type == CELL_NULL ? 0 : (uint32_t)nth->real};
+        edit->path_count++;
+    }
+    if ((key = addon_buffer_add(addon, &addon->items, sizeof(*key))) == NULL)
+        return false;
+    *key =
+        (kiln_item){.type = KILN_MARK, .integer = KILN_MARK_KEY, .data = cell_slice(given->name)};
+    edit->item_count = 1;
+    return true;
+}
+
+/* A set or a removal whose last step has no position means all occurrences. */
 static bool
 edit_path_add(struct encoder *encoder, const struct given_edit *given, kiln_edit *edit)
 {
@@ -145,7 +178,7 @@ edit_path_add(struct encoder *encoder, const struct given_edit *given, kiln_edit
         if (!addon_encode_field(encoder, given->name, 0, &field))
             return false;
         if (field.field == 0)
-            return true;
+            return key_removal_add(encoder, given, edit);
     }
     for (; edit->path_count < given->path->size / 2; edit->path_count++) {
         const struct cell *nth = cell_next(name);
@@ -198,7 +231,7 @@ edits_encode(struct encoder *encoder, const struct cell *list, kiln_edit *edits,
 
         if (!edit_encode(encoder, kind, edit))
             return false;
-        if (edit->kind != KILN_EDIT_REMOVE || edit->path_count > 0)
+        if (edit->kind != KILN_EDIT_REMOVE || edit->path_count + edit->item_count > 0)
             ++*count_out;
         kind = cell_next(cell_next(cell_next(kind)));
     }

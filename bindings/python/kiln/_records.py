@@ -289,7 +289,7 @@ class Container(MutableMapping[int, Record], ContainerExports):
     def _edit(self, kind: int, steps: Steps, value: Any, kept: list[object]) -> c.kiln_edit | None:
         dictionary, (name, nth), makes = self._dictionary, steps[-1], kind != c.KILN_EDIT_REMOVE
         if not makes and nth is None and not dictionary.knows(name):
-            return None
+            return self._key_removal(steps, kept)
         whole = kind == c.KILN_EDIT_SET and nth is None
         if kind == c.KILN_EDIT_INCREMENT:  # it widens no field
             field, wanted = dictionary.find(name, value)
@@ -310,6 +310,19 @@ class Container(MutableMapping[int, Record], ContainerExports):
         kept += array, items
         return c.kiln_edit(kind=kind, path_count=len(path), path=ct.addressof(array),
                            items=items.address() if makes else None, item_count=len(items))
+
+    def _key_removal(self, steps: Steps, kept: list[object]) -> c.kiln_edit | None:
+        """A name without a field may still have a null or an array without values."""
+        groups, key = steps[:-1], ct.create_string_buffer(steps[-1][0].encode())
+        if not all(self._dictionary.knows(group) for group, _ in groups):
+            return None
+        path = (c.kiln_step * len(groups))(*(c.kiln_step(self._dictionary.find(group)[0], at or 0)
+                                             for group, at in groups))
+        mark = c.kiln_item(type=c.KILN_MARK, integer=c.KILN_MARK_KEY,
+                           data=c.kiln_slice(ct.addressof(key), len(key) - 1))
+        kept += path, mark, key
+        return c.kiln_edit(kind=c.KILN_EDIT_REMOVE, path_count=len(groups), path=ct.addressof(path),
+                           items=ct.addressof(mark), item_count=1)
 
     def scan(self, start: int | None = None, stop: int | None = None, *,
              reverse: bool = False) -> Iterator[Record]:

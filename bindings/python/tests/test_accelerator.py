@@ -122,6 +122,17 @@ class SingleKeys(Case):
         things.patch(1, {"a": 1, "g": {"a": "x"}})
         self.assertEqual(things[1], {"c": 5, "z": 0, "a": 1, "g": {"a": "x"}})
 
+    def test_a_patch_removes_a_member_without_values(self) -> None:
+        """Its name has a field that was hidden since, or none at all."""
+        self.txn.container("other", create=True).add({"c": "text"})
+        things = self.txn.container("things", create=True)
+        number = things.add({"c": [None], "q": [[]], "r": None, "g": [{"q": None}, {"q": []}]})
+        things.add({"c": 1})
+        things.patch(number, kiln.Patch().remove("c").remove(("g", 1, "q")).remove(("none", "q")))
+        self.assertEqual(things[number], {"q": [[]], "r": None, "g": [{"q": None}, {}]})
+        things.patch(number, kiln.Patch().remove("q").set("r", None).remove(("g", 7, "q")))
+        self.assertEqual(things[number], {"g": [{"q": None}, {}]})
+
     def test_a_scan_sees_changes(self) -> None:
         self.coll.update({b"a": b"", b"c": b"", b"d": b""})
         keys = iter(self.coll)

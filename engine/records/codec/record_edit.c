@@ -444,6 +444,33 @@ splice(struct kiln_record *record, const struct place *place, const struct kiln_
     groups_resize(record, place, bytes_before);
 }
 
+uint32_t
+record_marks_end(const struct kiln_record *record, uint32_t first)
+{
+    const struct record_item *items = record->items;
+    uint32_t end = first + 1;
+
+    for (; items[first].field == 0 && end < record->item_count; end++) {
+        if (items[end].field != 0 || items[end].depth != items[first].depth)
+            break;
+        if (record_item_mark(record, end) == KILN_MARK_KEY ||
+            record_item_owner(record, end) != record_item_owner(record, first))
+            break;
+    }
+    return end;
+}
+
+void
+record_range_remove(struct kiln_record *record, uint32_t first, uint32_t end)
+{
+    struct place place = {.depth = record->items[first].depth, .first = first, .end = end};
+
+    for (uint32_t depth = place.depth, at = first; depth > 0;)
+        if (record->items[--at].depth < depth)
+            place.groups[--depth] = at;
+    splice(record, &place, &(const struct kiln_record){});
+}
+
 /* Remove the field from the place's group, from item `first` on, in one pass. */
 static void
 rest_remove(struct kiln_record *record, const struct place *place, kiln_field field, uint32_t first)
@@ -480,6 +507,14 @@ names_its_values(const kiln_edit *edit)
     return edit->kind == KILN_EDIT_SET || edit->kind == KILN_EDIT_INCREMENT;
 }
 
+/* Does it remove a member that has no field (kiln_frontend.h)? */
+static bool
+removes_key(const kiln_edit *edit)
+{
+    return edit->kind == KILN_EDIT_REMOVE && edit->item_count == 1 &&
+           edit->items->type == KILN_MARK && edit->items->integer == KILN_MARK_KEY;
+}
+
 static ftk_status
 edit_check(const kiln_edit *edit)
 {
@@ -492,6 +527,8 @@ edit_check(const kiln_edit *edit)
         return FTK_FAIL(FTK_INVALID, "an edit's reserved bytes are not zero");
     if (edit->item_count > 0 && (edit->items == NULL || edit->record != NULL))
         return FTK_FAIL(FTK_INVALID, "an edit's items are NULL, or it has both items and a record");
+    if (removes_key(edit))
+        return path_check(edit->path, edit->path_count, 0, false);
     if (edit->kind == KILN_EDIT_REMOVE && (edit->item_count > 0 || edit->record != NULL))
         return FTK_FAIL(FTK_INVALID, "a removal takes no values");
     if (edit->kind == KILN_EDIT_INCREMENT &&
@@ -728,9 +765,35 @@ out:
     return rc;
 }
 
+/* A record that lacks the group or the member stays as it is. */
+static void
+key_remove(struct kiln_record *record, const kiln_edit *edit)
+{
+    const kiln_slice wanted = edit->items->data;
+    struct place place;
+
+    if (place_find(record, edit->path, edit->path_count, &place) != FTK_OK)
+        return;
+    for (uint32_t i = place.first; i < place.end; i++) {
+        if (record->items[i].depth != edit->path_count || record_item_owner(record, i) != 0 ||
+            record_item_mark(record, i) != KILN_MARK_KEY)
+            continue;
+        const struct ftk_span key = record_mark_text(record, i);
+
+        if (ftk_bytes_compare(key.bytes, key.size, wanted.data, wanted.size) == 0) {
+            record_range_remove(record, i, record_marks_end(record, i));
+            return;
+        }
+    }
+}
+
 ftk_status
 record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
 {
+    if (FTK_UNLIKELY(removes_key(edit))) {
+        key_remove(record, edit);
+        return FTK_OK;
+    }
     const bool small = edit_is_small(edit);
     const struct record_item *target = small ? sole_target(record, edit) : NULL;
 

@@ -31,6 +31,10 @@ record_type_has_data(kiln_type type)
 ftk_status record_edits_check(const kiln_edit *edits, size_t count);
 /* Make one edit that was checked, or change nothing.  errors: as kiln_record_edit. */
 ftk_status record_edit_apply(struct kiln_record *record, const kiln_edit *edit);
+/* The end of one member's adjacent marks, from item `first` on.  For a value it is first + 1. */
+uint32_t record_marks_end(const struct kiln_record *record, uint32_t first);
+/* Remove items [first, end), which are whole neighbours in one group. */
+void record_range_remove(struct kiln_record *record, uint32_t first, uint32_t end);
 
 /* The item behind this one and all that is in it. */
 uint32_t record_item_after(const struct kiln_record *record, uint32_t item);

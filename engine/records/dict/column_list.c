@@ -223,20 +223,6 @@ list_finish(ftk_status rc, struct column_list *list, struct column_list **list_o
     return rc;
 }
 
-/* The field that has this one's name in the container; 0: it was dropped. */
-static uint32_t
-field_seen(const struct dict *dict, uint32_t container, uint32_t field)
-{
-    const struct dict_name *name = dict_map_get(&dict->fields, field);
-
-    if (name == NULL)
-        return 0;
-    return name->container == 0 && dict->local_count > 0 &&
-                   dict_field_is_hidden(dict, container, name)
-               ? dict_field_resolve(dict, container, name->name, name->name_bytes)
-               : field;
-}
-
 ftk_status
 column_list_copy(const struct dict *dict, uint32_t container, const struct column_list *list,
                  struct column_list **copy_out)
@@ -251,11 +237,11 @@ column_list_copy(const struct dict *dict, uint32_t container, const struct colum
     copy->complete = list->complete;
     copy->top_count = list->top_count;
     for (uint32_t i = 0; i < list->trait_count; i++)
-        if (field_seen(dict, container, list->traits[i].field) == list->traits[i].field)
+        if (dict_field_seen(dict, container, list->traits[i].field) == list->traits[i].field)
             copy->traits[copy->trait_count++] = list->traits[i];
     for (uint32_t number = 1; number <= list->path_count; number++) {
         struct column_path path = list->paths[number];
-        const uint32_t seen = field_seen(dict, container, path.field);
+        const uint32_t seen = dict_field_seen(dict, container, path.field);
 
         if (seen == 0 || copy->paths[path.parent].field != list->paths[path.parent].field ||
             (seen != path.field && column_list_find(list, path.parent, seen) != 0))
@@ -421,7 +407,7 @@ gap_find(const struct dict *dict, const struct column_list *list, const struct k
         uint32_t number = 0;
 
         if (is_mark && (field == 0 || record_item_mark(record, i) != KILN_MARK_OPEN ||
-                        field_seen(dict, list->container, field) != field))
+                        dict_field_seen(dict, list->container, field) != field))
             continue; /* an empty array does not keep its field from being hidden */
         if (depth == 0 || parents[depth] != 0) /* otherwise its group is not listed */
             number = list->slots[slot_of(list, parents[depth], field)];

@@ -17,8 +17,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/records/codec/record_fills.h"
 #include "engine/db/extension.h"
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/dict/index_condition.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -535,7 +535,8 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     ftk_status rc;
 
     FTK_ASSERT(model->number != 0 && model->coll != 0);
-    rc = ftk_zalloc(sizeof(*container) + model->defaults.size + model->fills.size, (void **)&container);
+    rc = ftk_zalloc(sizeof(*container) + model->defaults.size + model->fills.size,
+                    (void **)&container);
     if (rc != FTK_OK) {
         if (plan != NULL)
             dict_entry_release(&plan->entry);
@@ -597,7 +598,7 @@ container_model(const struct dict_container *old)
                                    .columns = old->columns,
                                    .versions = old->versions,
                                    .defaults = old->defaults,
- .fills = old->fills};
+                                   .fills = old->fills};
 }
 
 static ftk_status

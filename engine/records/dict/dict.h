@@ -170,6 +170,8 @@ kiln_type dict_column_type(const struct dict *dict, uint32_t container, uint32_t
 /* dict_scope.c.  The field that a name means in a container (0: the shared field); 0: none. */
 uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const char *name,
                             size_t name_bytes);
+/* The field that has this one's name in the container; 0: it was dropped. */
+uint32_t dict_field_seen(const struct dict *dict, uint32_t container, uint32_t field);
 /* FTK_CONSTRAINT if the container (0: all containers) does not see a defined field. */
 ftk_status dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field);
 ftk_status dict_record_scope_check(const struct dict *dict, uint32_t container,

@@ -5,6 +5,7 @@
  * A container sees its local fields, and the shared fields whose names none of those has.  Its
  * records, defaults and indexes use only fields that it sees, so a name in a record is unambiguous.
  */
+#include "engine/records/codec/record_edit.h"
 #include "engine/records/dict/dict.h"
 
 uint32_t
@@ -13,6 +14,19 @@ dict_field_resolve(const struct dict *dict, uint32_t container, const char *name
     uint32_t local = container == 0 ? 0 : dict_local_find(dict, container, name, name_bytes);
 
     return local != 0 ? local : dict_find(dict, DICT_KIND_FIELD, name, name_bytes);
+}
+
+uint32_t
+dict_field_seen(const struct dict *dict, uint32_t container, uint32_t field)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, field);
+
+    if (name == NULL)
+        return 0;
+    if (name->container != 0 || dict->local_count == 0 ||
+        !dict_field_is_hidden(dict, container, name))
+        return field;
+    return dict_field_resolve(dict, container, name->name, name->name_bytes);
 }
 
 bool
@@ -83,10 +97,27 @@ dict_columns_check(const struct dict *dict, const struct dict_container *contain
                    const struct kiln_record *record)
 {
     const struct column_list *list = container->columns;
+    struct kiln_record copy;
+    ftk_status rc;
 
     if (list == NULL || !list->complete || column_list_covers(dict, list, record))
         return FTK_OK;
-    return FTK_FAIL(FTK_CORRUPT, "the container's list of columns does not describe it");
+    /* The list may lack an array without values, if a local field had hidden its field. */
+    record_init(&copy);
+    FTK_TRY(kiln_record_copy(&copy, record));
+    for (uint32_t first = 0; first < copy.item_count;) {
+        const uint32_t end = record_marks_end(&copy, first);
+
+        if (record_item_mark(&copy, end - 1) == KILN_MARK_CLOSE)
+            record_range_remove(&copy, first, end);
+        else
+            first = end;
+    }
+    if (!column_list_covers(dict, list, &copy))
+        rc = FTK_FAIL(FTK_CORRUPT, "the container's list of columns does not describe it");
+out:
+    record_release(&copy);
+    return rc;
 }
 
 ftk_status

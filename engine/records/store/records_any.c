@@ -2,7 +2,13 @@
 /*
  * engine/records/store/records_any.c -- the extra steps of a write with computed fields, values of
  * KILN_ANY fields, or marks.
+ *
+ * A member without a value, such as "a": [null], consists of marks only.  It is *stale* if they do
+ * not belong to the field that its name now has in the container.  Either that field was defined
+ * later, or it is a local field that has hidden the marks' own.  No definition rewrites a record,
+ * so patches and reads resolve stale members.
  */
+#include "engine/records/codec/record_edit.h"
 #include "engine/records/store/records_state.h"
 #include "internal/kiln_frontend.h"
 
@@ -39,19 +45,53 @@ out:
     return rc;
 }
 
-void
-records_marks_bind(const struct dict *dict, kiln_container container, struct kiln_record *record)
+/* ---- stale members --------------------------------------------------------------------------- */
+
+kiln_field
+records_marks_successor(const struct dict *dict, kiln_container container,
+                        const struct kiln_record *record, uint32_t first)
 {
-    kiln_field field = 0;
+    const kiln_field owner = record_item_owner(record, first);
 
-    for (uint32_t i = 0; record->marked && i < record->item_count; i++) {
-        if (record_item_owner(record, i) != 0)
+    if (owner == 0 && record_item_mark(record, first) == KILN_MARK_KEY) {
+        const struct ftk_span key = record_mark_text(record, first);
+
+        return dict_field_resolve(dict, container, (const char *)key.bytes, key.size);
+    }
+    if (owner == 0 || record->items[first].field != 0 || dict->local_count == 0)
+        return 0;
+    const kiln_field seen = dict_field_seen(dict, container, owner);
+
+    return seen != owner ? seen : 0;
+}
+
+/* Does the group that contains item `at` have a value or a mark of the field? */
+static bool
+group_has(const struct kiln_record *record, uint32_t at, kiln_field field)
+{
+    const uint32_t depth = record->items[at].depth;
+
+    while (at > 0 && record->items[at - 1].depth >= depth)
+        at--;
+    for (; at < record->item_count && record->items[at].depth >= depth; at++)
+        if (record->items[at].depth == depth && record_item_owner(record, at) == field)
+            return true;
+    return false;
+}
+
+/* Every reader already ignores a null next to a value, so a null is not worth a lookup. */
+void
+records_marks_prune(const struct dict *dict, kiln_container container, struct kiln_record *record)
+{
+    for (uint32_t first = 0, end; first < record->item_count; first = end) {
+        end = record_marks_end(record, first);
+        if (end - first < 2 || record_item_mark(record, end - 1) != KILN_MARK_CLOSE)
             continue;
-        if (record_item_mark(record, i) == KILN_MARK_KEY) {
-            struct ftk_span key = record_mark_text(record, i);
+        const kiln_field successor = records_marks_successor(dict, container, record, first);
 
-            field = dict_field_resolve(dict, container, (const char *)key.bytes, key.size);
+        if (successor != 0 && group_has(record, first, successor)) {
+            record_range_remove(record, first, end);
+            end = first;
         }
-        ftk_put_le32(record->body + record->items[i].offset + 1, field);
     }
 }

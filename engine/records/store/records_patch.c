@@ -541,6 +541,36 @@ out:
     return rc;
 }
 
+/* Does the edit's path or one of its values have the field at this depth? */
+static bool
+edit_names(const kiln_edit *edit, kiln_field field, uint32_t depth)
+{
+    const uint32_t steps = edit->path_count - (edit->kind == KILN_EDIT_INSERT);
+
+    if (depth < steps)
+        return edit->path[depth].field == field;
+    if (edit->kind != KILN_EDIT_APPEND && edit->kind != KILN_EDIT_INSERT)
+        return false;
+    return depth == steps && values_have(edit, field);
+}
+
+/* Give the stale members that the edit names to their successors, so that it applies to them.
+ * Others stay stale, because they would turn the successor's column into an array. */
+static void
+marks_bind(const struct patch *patch, const kiln_edit *edit, struct kiln_record *record)
+{
+    for (uint32_t first = 0, end; record->marked && first < record->item_count; first = end) {
+        const kiln_field field =
+            records_marks_successor(patch->state->dict, patch->container->number, record, first);
+
+        end = record_marks_end(record, first);
+        if (field == 0 || !edit_names(edit, field, record->items[first].depth))
+            continue;
+        for (uint32_t i = first; i < end; i++)
+            ftk_put_le32(record->body + record->items[i].offset + 1, field);
+    }
+}
+
 /* state->record_old has the record, or its head. */
 static ftk_status
 whole_patch(const struct patch *patch, uint64_t version)
@@ -551,9 +581,10 @@ whole_patch(const struct patch *patch, uint64_t version)
     if (state->record_old.stored.in_parts)
         FTK_TRY(records_parts_read(state, patch->container, patch->id, &state->record_old));
     FTK_TRY(kiln_record_copy(&state->record_new, &state->record_old));
-    records_marks_bind(state->dict, patch->container->number, &state->record_new);
-    for (size_t e = 0; e < patch->edits.count; e++)
+    for (size_t e = 0; e < patch->edits.count; e++) {
+        marks_bind(patch, &patch->edits.edits[e], &state->record_new);
         FTK_TRY(edit_apply(state->dict, &state->record_new, &patch->edits.edits[e]));
+    }
     rc = records_replace(state, patch->container, patch->id, &state->record_new, version);
 out:
     return rc;

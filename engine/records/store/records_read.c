@@ -56,6 +56,8 @@ records_body_decode(struct records_txn *state, const struct dict_container *cont
     char text[FTK_ERROR_TEXT_MAX];
     ftk_status rc = record_decode(record, &state->dict->types, body.data, body.size);
 
+    if (FTK_UNLIKELY(record->marked) && rc == FTK_OK)
+        records_marks_prune(state->dict, container->number, record);
     if (FTK_UNLIKELY(rc == FTK_CORRUPT)) {
         memcpy(text, ftk_error_last()->text, sizeof(text));
         rc = FTK_FAIL(FTK_CORRUPT, "container '%s', record %llu: %.160s", container->name,

@@ -356,9 +356,13 @@ ftk_status records_computed_check(struct records_txn *state, kiln_container cont
 /* After state->scan has found the record unusual.  *record_inout becomes state->record_boxed if its
  * boxes are not those that the dictionary requires.  A mark raises the dictionary's format. */
 ftk_status records_storable(struct records_txn *state, const struct kiln_record **record_inout);
-/* Give the members without a field those that have been defined for their keys since. */
-void records_marks_bind(const struct dict *dict, kiln_container container,
-                        struct kiln_record *record);
+/* If a stale member (records_any.c) begins at item `first`, the field that its name now has.
+ * Otherwise 0. */
+kiln_field records_marks_successor(const struct dict *dict, kiln_container container,
+                                   const struct kiln_record *record, uint32_t first);
+/* Remove each stale array whose name has got another member in the same group. */
+void records_marks_prune(const struct dict *dict, kiln_container container,
+                         struct kiln_record *record);
 
 /* records_versions.c */
 /* errors: FTK_STATE (the version is not 0, and the container keeps none). */

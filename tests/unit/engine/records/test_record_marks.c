@@ -71,9 +71,8 @@ int_field(const char *name)
 
 /* An edit of the field "a" with the value 9. */
 static void
-edit_gives(const char *before, uint32_t kind, uint32_t nth, const char *after)
+edit_of_gives(uint64_t id, uint32_t kind, uint32_t nth, const char *after)
 {
-    const uint64_t id = add(before);
     const kiln_item nine = int_item(int_field("a"), 9);
     const kiln_edit edit = {kind, .path = &(kiln_step){nine.field, nth},
                             .path_count = kind != KILN_EDIT_APPEND, .items = &nine,
@@ -81,6 +80,12 @@ edit_gives(const char *before, uint32_t kind, uint32_t nth, const char *after)
 
     OK(kiln_record_patch(world.txn, world.things, id, &edit, 1, NULL));
     reads_as(id, after);
+}
+
+static void
+edit_gives(const char *before, uint32_t kind, uint32_t nth, const char *after)
+{
+    edit_of_gives(add(before), kind, nth, after);
 }
 
 static void
@@ -143,6 +148,91 @@ a_value_takes_the_place_of_a_null(void)
     OK(parse("{\"a\":5,\"y\":[6],\"z\":null}"));
     OK(kiln_container_set_defaults(world.txn, world.things, world.record));
     reads_as(add("{\"a\":null}"), "{\"a\":5,\"y\":[6]}");
+    world_close();
+}
+
+/* The document gets marks of the shared field "a", which a local field then hides. */
+static uint64_t
+add_and_hide(const char *json)
+{
+    kiln_field field;
+
+    OK(kiln_field_define(world.txn, "a", KILN_TEXT, &field));
+    const uint64_t id = add(json);
+
+    OK(kiln_container_field_define(world.txn, world.things, "a", KILN_INT, KILN_FIELD_LOCAL,
+                                   &field));
+    return id;
+}
+
+static void
+edits_reach_the_marks_of_a_hidden_field(void)
+{
+    static const struct {
+        uint32_t kind;
+        const char *after;
+    } cases[] = {{KILN_EDIT_REMOVE, "{\"z\":0}"},
+                 {KILN_EDIT_SET, "{\"a\":9,\"z\":0}"},
+                 {KILN_EDIT_APPEND, "{\"a\":[null,9],\"z\":0}"}};
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        world_open();
+        const uint64_t id = add_and_hide("{\"a\":[null],\"z\":0}");
+
+        edit_of_gives(id, cases[i].kind, KILN_EVERY, cases[i].after);
+        OK(kiln_field_drop(world.txn, int_field("a")));
+        world_close();
+    }
+}
+
+/* A program reads a record, adds a value and stores it.  The bindings decode the items. */
+static void
+a_value_replaces_an_array_that_is_older_than_its_field(void)
+{
+    static const char before[] = "{\"a\":[null],\"g\":{\"a\":[[]],\"b\":[]},\"h\":{\"a\":[]}}";
+
+    for (int hides = 0; hides <= 1; hides++) {
+        kiln_item items[16];
+        size_t count;
+
+        world_open();
+        const uint64_t id = hides ? add_and_hide(before) : add(before);
+        const kiln_item one = int_item(int_field("a"), 1);
+        const kiln_step path[] = {{int_field("g"), 0}, {one.field, 0}};
+
+        reads_as(id, before);
+        OK(kiln_record_set(world.record, path, 2, &one));
+        OK(kiln_record_set(world.record, path + 1, 1, &one));
+        OK(kiln_record_update(world.txn, world.things, id, world.record));
+        reads_as(id, "{\"g\":{\"b\":[],\"a\":1},\"h\":{\"a\":[]},\"a\":1}");
+        OK(kiln_record_items_marked(world.record, items, 16, &count));
+        CHECK_EQ(count, hides ? 9 : 10); /* a member without a field has a KEY mark */
+        OK(kiln_record_remove(world.record, path, 2));
+        OK(kiln_record_remove(world.record, path + 1, 1));
+        OK(kiln_record_update(world.txn, world.things, id, world.record));
+        reads_as(id, "{\"g\":{\"b\":[]},\"h\":{\"a\":[]}}");
+        OK(kiln_field_drop(world.txn, one.field));
+        world_close();
+    }
+}
+
+static kiln_status
+single_check(void *context, const kiln_column_info *column)
+{
+    (void)context;
+    CHECK_EQ(column->flags & KILN_COLUMN_REPEATED, 0);
+    return KILN_OK;
+}
+
+static void
+a_patch_of_another_field_makes_no_column_an_array(void)
+{
+    world_open();
+    const uint64_t id = add("{\"z\":[]}");
+
+    add("{\"z\":1}");
+    edit_of_gives(id, KILN_EDIT_SET, KILN_EVERY, "{\"z\":[],\"a\":9}");
+    OK(kiln_columns_each(world.txn, world.things, &(kiln_column_visitor){.each = single_check}));
     world_close();
 }
 
@@ -226,5 +316,8 @@ any_arrangement_of_marks_is_json(void)
 
 TEST_MAIN("record_marks", TEST(a_walk_meets_only_occurrences), TEST(edits_respect_arrays_and_nulls),
           TEST(a_number_beyond_a_double_keeps_its_digits), TEST(a_value_takes_the_place_of_a_null),
-          TEST(marks_follow_their_field), TEST(a_large_record_takes_marks),
-          TEST(nesting_has_a_limit), TEST(any_arrangement_of_marks_is_json))
+          TEST(edits_reach_the_marks_of_a_hidden_field),
+          TEST(a_value_replaces_an_array_that_is_older_than_its_field),
+          TEST(a_patch_of_another_field_makes_no_column_an_array), TEST(marks_follow_their_field),
+          TEST(a_large_record_takes_marks), TEST(nesting_has_a_limit),
+          TEST(any_arrangement_of_marks_is_json))
