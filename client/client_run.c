@@ -23,7 +23,7 @@ enum {
     ROUNDS_MAX = 8,
     ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
     CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE |
-                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_TYPED | KILN_CLIENT_KEEPS_PRAGMAS,
+                 KILN_CLIENT_SNAPSHOT | CLIENT_SQL_TYPED,
 };
 
 struct run {

@@ -280,6 +280,10 @@ KILN_API void kiln_client_rows_close(kiln_client_rows *rows); /* NULL is fine */
  * parameter has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL, KILN_DOUBLE or KILN_DATETIME,
  * which is bound as text; type 0 is NULL.  The reply has a map of `columns`, `rows`, `changes` and
  * `last_id` for each statement.
+ *
+ * A pragma before a statement lasts for this call.  One that is alone or ends the text lasts until
+ * the client is closed, for all threads.  A text that needs other state of an earlier call, such as
+ * last_insert_rowid() before its first write, is KILN_INVALID.
  */
 KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
                                      const kiln_item *parameters, size_t count,

@@ -36,7 +36,9 @@ kiln_status
 kiln_client_sql(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
                 const kiln_client_call *given, kiln_reply **reply_out)
 {
+    const char *const own_text = text;
     struct client_sql_arguments arguments = {0};
+    struct ftk_buffer copy = {0};
     kiln_reply *reply = NULL;
     kiln_client_call options;
     struct client_call call;
@@ -46,14 +48,18 @@ kiln_client_sql(kiln_client *client, const char *text, const kiln_item *paramete
     client__enter();
     FTK_TRY(client__call_begin(client, given, &call, &pinned));
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
+    FTK_TRY(client_sql_switches_add(client, &text, &copy));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     rc = client_run(&call, CLIENT_RUN_SQL, pinned, arguments.words, arguments.count, &reply);
+    FTK_TRY(client_sql_switches_hide(own_text, &copy, rc, reply));
+    client_sql_switches_note(client, own_text);
 out:
     if (reply_out != NULL)
         *reply_out = reply;
     else
         kiln_client_reply_free(reply);
     ftk_free(arguments.words);
+    ftk_buffer_release(&copy);
     return client__leave(rc);
 }
 
@@ -484,11 +490,9 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(client__options_copy(given, &options, sizeof(options)));
     FTK_TRY(client_sql_text_check(text));
     FTK_TRY(statements_check(text, &options, count));
-    const bool keeps_pragmas = (options.flags & KILN_CLIENT_KEEPS_PRAGMAS) != 0;
     const char *const own_text = text;
 
-    if (keeps_pragmas)
-        FTK_TRY(client_sql_switches_add(client, &text, &copy));
+    FTK_TRY(client_sql_switches_add(client, &text, &copy));
     FTK_TRY(client_sql_arguments_build(text, parameters, count, options.names, &arguments));
     cursor->reading.call = &cursor->call;
     cursor->call.is_typed = (options.flags & CLIENT_SQL_TYPED) != 0;
@@ -507,8 +511,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     }
     FTK_TRY(rc);
     FTK_TRY(FTK_CHECK(cursor->first != NULL));
-    if (keeps_pragmas)
-        client_sql_switches_note(client, own_text);
+    client_sql_switches_note(client, own_text);
     *cursor_out = cursor;
     cursor = NULL;
 out:

@@ -2,6 +2,8 @@
 /* client/sql/client_sql_switches.c -- see client_sql_switches.h. */
 #include "client/sql/client_sql_switches.h"
 
+#include <stdlib.h>
+
 #include "client/client_internal.h"
 #include "internal/kiln_client_frontend.h"
 #include "internal/kiln_sql_frontend.h"
@@ -61,6 +63,33 @@ client_sql_switches_add(const kiln_client *client, const char **text_inout, stru
     ftk_buffer_add(copy, text, strlen(text) + 1);
     *text_inout = (const char *)copy->bytes;
     return ftk_buffer_status(copy);
+}
+
+ftk_status
+client_sql_switches_hide(const char *text, const struct ftk_buffer *copy, ftk_status status,
+                         kiln_reply *reply)
+{
+    static const char unit[] = "statement ";
+    struct ftk_error error;
+    size_t added = 0;
+    char *rest;
+
+    if (copy->size == 0)
+        return status;
+    for (size_t i = copy->size - strlen(text) - 1; i > 0; i--)
+        added += copy->bytes[i - 1] == ';';
+    if (status == FTK_OK && reply->count >= added) {
+        reply->elements += added;
+        reply->count -= added;
+    }
+    if (status == FTK_OK)
+        return status;
+    ftk_error_copy(&error, status);
+    if (strncmp(error.text, unit, strlen(unit)) != 0)
+        return status;
+    const size_t number = strtoul(error.text + strlen(unit), &rest, 10);
+
+    return number > added ? FTK_FAIL(status, "%s%zu%s", unit, number - added, rest) : status;
 }
 
 /* A setting before another statement has lasted only for the call. */

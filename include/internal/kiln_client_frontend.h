@@ -37,10 +37,8 @@ KILN_API kiln_status kiln_client_query_arrow(kiln_client *client, const kiln_cli
 
 /* ---- SQL ------------------------------------------------------------------------------------- */
 
-/* A flag of kiln_client_sql_open.  The client keeps the pragmas at the end of the text for later
- * calls with this flag.  It refuses a text that needs other state of an earlier call. */
-enum { KILN_CLIENT_KEEPS_PRAGMAS = 1 << 26 };
-/* The statements that set those pragmas.  They are borrowed until the thread calls it again. */
+/* The statements that set the pragmas which the client keeps (kiln_client_sql).  They are borrowed
+ * until the thread calls it again. */
 KILN_API const char *kiln_client_pragmas(const kiln_client *client);
 
 /* ---- loads of Arrow data --------------------------------------------------------------------- */

@@ -264,6 +264,33 @@ sql_check(bool partitioned)
     CHECK_STR(sql("SELECT sum(age) FROM p", NULL, 0, "rows"), partitioned ? "((107))" : "((109))");
 }
 
+/* A pragma that is sent alone lasts, for both calls.  Replies and errors do not show it. */
+static void
+pragmas_check(void)
+{
+    kiln_client_cursor *cursor;
+
+    CHECK_STR(sql("CREATE TABLE up(id INTEGER PRIMARY KEY); CREATE TABLE down(up REFERENCES up)",
+                  NULL, 0, "changes"),
+              "0");
+    CHECK_STR(sql("PRAGMA foreign_keys = OFF", NULL, 0, "rows"), "()");
+    CHECK_STR(sql("INSERT INTO down VALUES (1)", NULL, 0, "changes"), "1");
+    CHECK_HAS(sql("DELETE FROM up; DELETE FROM none", NULL, 0, "rows"), "INVALID statement 2: ");
+    CHECK_OK(kiln_client_sql_open(client, "INSERT INTO down VALUES (2)", NULL, 0,
+                                  &(kiln_client_call){sizeof(call), .flags = KILN_CLIENT_WRITE},
+                                  &cursor));
+    kiln_client_sql_close(cursor);
+    CHECK_STR(sql("PRAGMA foreign_keys = ON; PRAGMA sqlite_defaults = ON", NULL, 0, "rows"), "()");
+    CHECK_EQ(reply->count, 2);
+    CHECK_HAS(sql("INSERT INTO down VALUES (3)", NULL, 0, "changes"), "CONSTRAINT ");
+    CHECK_STR(sql("SELECT \"text\" FROM down WHERE up = 1", NULL, 0, "rows"), "((text))");
+    CHECK_OK(kiln_client_sql_open(client, "SELECT \"text\" FROM down", NULL, 0, NULL, &cursor));
+    kiln_client_sql_close(cursor);
+    CHECK_STR(sql("PRAGMA sqlite_defaults = OFF", NULL, 0, "rows"), "()");
+    CHECK_HAS(sql("PRAGMA defer_foreign_keys = ON", NULL, 0, "rows"), "lasts for one call");
+    CHECK_HAS(sql("SELECT last_insert_rowid()", NULL, 0, "rows"), "cannot see an earlier call");
+}
+
 static void
 program_run(uint32_t partitions)
 {
@@ -284,6 +311,7 @@ program_run(uint32_t partitions)
     query_pages_check();
     sql_pages_check();
     sql_check(partitions > 0);
+    pragmas_check();
     kiln_client_reply_free(reply);
     reply = NULL;
     kiln_client_batch_free(batch);

@@ -352,7 +352,6 @@ statements_check(void)
         "SELECT ?0",
         "SELECT s FROM t WHERE s MATCH 'ada'",
         "SELECT count(*) FROM t WHERE s LIKE 'a%'",
-        "SELECT last_insert_rowid(), changes()",
         "SELECT * FROM sqlite_master",
         "SELECT * FROM dbstat",
         "SELECT 9e999, -9e999, -0.0, 5e-324, 0.1, 1e22, -9223372036854775807 - 1"};

@@ -6,7 +6,7 @@ check=$KILN_SRC/tests/tidy/error_texts.sh
 faults=0
 
 # These only reword a message, except that SQLite reports its limits in no other way.
-rewords='/(client_stream|client_sql_statement|mirror_requests|sql_(names|errors|conflicts))\.c:'
+rewords='/(client_stream|client_sql_(statement|switches)|mirror_requests|sql_(names|errors|conflicts))\.c:'
 rewords+='|/sql_indexes\.c:.*info\.name' # a provisional index's name becomes the statement's
 # A node of 0.4.0 has no code for its lack of cursors, so two of its messages are reworded.
 rewords+='|/client_rows\.c:.*CURSOR|/client_sql_cursor\.c:.*"in pages"'

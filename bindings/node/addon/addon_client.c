@@ -154,7 +154,6 @@ sql_open(struct job *job)
         items[i] = addon_item(&given[has_names ? count + i : i]);
     }
     job->options.names = has_names ? names : NULL;
-    job->options.flags |= KILN_CLIENT_KEEPS_PRAGMAS;
     kiln_status status = lib->kiln_client_sql_open(job->handle.client, text->data, items, count,
                                                    &job->options, &job->opened.cursor);
     free(items);

@@ -81,7 +81,7 @@ class _Cursor:
 def run_sql(client: Owner, options: c.kiln_client_call, text: str, parameters: Parameters) -> Rows:
     encoded, call = encode(text), c.kiln_client_call.from_buffer_copy(options)
     check_parameters(parameters)
-    call.flags |= c.KILN_CLIENT_WRITE | c.KILN_CLIENT_KEEPS_PRAGMAS
+    call.flags |= c.KILN_CLIENT_WRITE
     if not isinstance(parameters, (tuple, list)) and isinstance(parameters, Mapping):
         # The values of the other keys may have any type.
         names = [name for name in text_of(text).keys if name in parameters]
