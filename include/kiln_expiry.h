@@ -31,7 +31,8 @@ extern "C" {
  *
  * Returns those of kiln_put, and:
  *   KILN_NOTFOUND  there is no such container or field
- *   KILN_INVALID   the field's type cannot hold a time, or the delay exceeds the limit
+ *   KILN_INVALID   the field's type cannot hold a time, or the delay exceeds the limit; or
+ *                  expiry by this field was off, and a record's time is in a smaller unit
  *   KILN_STATE     there is no such index, or SQL has a delete trigger or foreign key for the table
  */
 KILN_API kiln_status kiln_container_expire(kiln_txn *txn, kiln_container container,

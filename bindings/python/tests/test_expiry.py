@@ -75,6 +75,19 @@ class Expiry(Case):
         self.assertEqual(expiry_of(db, "u"), kiln.Expiry("seen", 2 * HOUR))
         db.sql("ALTER TABLE u EXPIRE OFF; DROP INDEX by_at0; DROP TABLE t1")
 
+    def test_times_in_a_smaller_unit_are_refused(self):
+        db, now = self.enterContext(kiln.open("db")), int(time.time())
+        for i, (kind, order) in enumerate((("INTEGER", ""), ("REAL", "DESC"), ("", ""))):
+            db.sql(f"CREATE TABLE t{i}(at {kind}); CREATE INDEX by_at{i} ON t{i}(at {order})")
+            db.sql(f"INSERT INTO t{i} VALUES (9999999999999), (1000000000000), (1 << 60)")  # never
+            db.sql(f"ALTER TABLE t{i} EXPIRE at")
+            for unit, digits in ("nanoseconds", 9), ("microseconds", 6), ("milliseconds", 3):
+                db.sql(f"INSERT INTO t{i} VALUES ({now * 10 ** digits})")
+                db.sql(f"ALTER TABLE t{i} EXPIRE at AFTER {digits}")  # it is on already
+                with self.assertRaisesRegex(kiln.InvalidError, unit):
+                    db.sql(f"ALTER TABLE t{i} EXPIRE OFF; ALTER TABLE t{i} EXPIRE at")
+                self.assertEqual(expiry_of(db, f"t{i}").field, "at")
+
     def test_counts(self):
         address, peer = free_addresses(2)
         self.addCleanup(self.enterContext(start_kilnd("node", address, peer, "--new")).kill)

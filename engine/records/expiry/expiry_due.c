@@ -307,6 +307,57 @@ out:
     return extension_answer(txn, rc);
 }
 
+/* ---- times in another unit ---- */
+
+/* FTK_NOTFOUND unless the index has a number in the years 2008 to 2099, at this many a second.
+ * The range excludes the usual numbers for "never", such as 10^12, 2^60 and 9999999999999. */
+static ftk_status
+unit_find(kiln_txn *txn, const struct dict_index *index, int64_t per_second, uint64_t *id_out)
+{
+    kiln_item bounds[] = {{.type = KILN_INT, .integer = INT64_C(1200000000) * per_second},
+                          {.type = KILN_INT, .integer = INT64_C(4100000000) * per_second}};
+    const kiln_index_range range = {
+        .size = sizeof(range), .low = bounds, .high = bounds + 1, .low_count = 1, .high_count = 1};
+    kiln_index_cursor *cursor = NULL;
+    ftk_status rc;
+
+    for (int i = 0; i < 2 && index->parts[0].type == KILN_DOUBLE; i++)
+        bounds[i] = (kiln_item){.type = KILN_DOUBLE, .real = (double)bounds[i].integer};
+    FTK_TRY(kiln_index_cursor_open_range(txn, index->number, &range, &cursor));
+    rc = kiln_index_cursor_next(cursor, id_out, NULL, NULL, 0);
+out:
+    kiln_index_cursor_close(cursor);
+    return rc;
+}
+
+ftk_status
+expiry__unit_check(struct records_txn *state, const struct expiry_setting *setting)
+{
+    static const char *const units[] = {"milliseconds", "microseconds", "nanoseconds"};
+    const struct dict_index *index = expiry_index(state->dict, setting);
+    const uint8_t type = index != NULL ? index->parts[0].type : 0;
+    int64_t per_second = 1;
+    uint64_t id;
+
+    if (type != KILN_INT && type != KILN_DOUBLE && type != KILN_ANY)
+        return FTK_OK;
+    for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
+        per_second *= 1000;
+        const ftk_status rc = unit_find(state->txn, index, per_second, &id);
+
+        if (rc == FTK_OK)
+            return FTK_FAIL(FTK_INVALID,
+                            "cannot expire by field '%.60s': record %llu seems to have a time in "
+                            "%s, which would never expire; store seconds since 1970, a date-time "
+                            "or ISO 8601 text",
+                            dict_field_name(state->dict, setting->field), (unsigned long long)id,
+                            units[i]);
+        if (rc != FTK_NOTFOUND)
+            return rc;
+    }
+    return FTK_OK;
+}
+
 /* ---- for a caller that deletes ---- */
 
 ftk_status
