@@ -13,14 +13,15 @@ from typing import Any
 
 from sqlalchemy import exc, pool, util
 from sqlalchemy.dialects import registry
-from sqlalchemy.dialects.sqlite.base import SQLiteCompiler
+from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.schema import DropTable
 from sqlalchemy.sql.util import surface_selectables_only
 
-from . import dbapi as _dbapi
+from . import _orm_partition_key, dbapi as _dbapi
 from ._orm_transactions import FOR_SHARE, Transactions, for_update
 from ._secret import Secret
+from ._sqlalchemy_times import TimesCompiler
 
 # SQLAlchemy ignores unknown parameters, so those of SQLCipher would leave a database in plain.
 _SECRET_NAME = re.compile(r"(hex|text)?(re)?key|pass(phrase|word)|secret|.*kdf_iter|cipher.*", re.I)
@@ -41,7 +42,7 @@ def _drops_table(context: Any) -> bool:
     return compiled is not None and isinstance(compiled.statement, DropTable)
 
 
-class _Compiler(SQLiteCompiler):
+class _Compiler(TimesCompiler):
     def for_update_clause(self, select: Any, **keywords: Any) -> str:
         clause = select._for_update_arg
         if clause.read:
@@ -51,9 +52,21 @@ class _Compiler(SQLiteCompiler):
         return for_update(clause.nowait, clause.skip_locked, dict.fromkeys(tables))
 
 
+class _DDLCompiler(SQLiteDDLCompiler):
+    def get_column_specification(self, column: Any, **keywords: Any) -> str:
+        """A reflected partition key yields to one that the program has given a column."""
+        text: str = super().get_column_specification(column, **keywords)
+        if not column.info.get("kiln_partition_key") or any(
+                constraint.name == "partition_key"
+                for each in column.table.columns for constraint in each.constraints):
+            return text
+        return text + _orm_partition_key.CLAUSE
+
+
 class KilnDialect(SQLiteDialect_pysqlite):
     driver = "kiln"
     statement_compiler = _Compiler
+    ddl_compiler = _DDLCompiler
     supports_statement_cache = True
     max_index_name_length = 255  # SQLAlchemy shortens a longer name that it has generated
 
@@ -120,6 +133,23 @@ class KilnDialect(SQLiteDialect_pysqlite):
             connection._skips_functions = False
 
         return connect
+
+    def _get_table_sql(self, *arguments: Any, **keywords: Any) -> Any:
+        """SQLAlchemy would reflect the partition key's constraint as one of the whole table."""
+        text = super()._get_table_sql(*arguments, **keywords)
+        return text and _orm_partition_key.split(text)[1]
+
+    def get_columns(self, connection: Any, table_name: str, schema: str | None = None,
+                    **keywords: Any) -> Any:
+        """The partition key is in its column's `info`, which Alembic's copies and renames keep."""
+        columns = super().get_columns(connection, table_name, schema, **keywords)
+        try:
+            text = super()._get_table_sql(connection, table_name, schema, **keywords)
+        except exc.NoSuchTableError:  # only this query minds the case of the name
+            return columns
+        key = _orm_partition_key.split(text or "")[0]
+        return [{**each, "info": {"kiln_partition_key": True}} if each["name"] == key else each
+                for each in columns]
 
     def _call(self, owner: Any, function: Callable[..., Any], *arguments: object) -> Any:
         return function(*arguments)

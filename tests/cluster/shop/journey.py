@@ -152,7 +152,7 @@ class Shop:
                     *options, input=text)
             with self.twin.begin() as twin:
                 twin.execute(sa.Table(table, sa.MetaData(), autoload_with=twin).insert(), rows)
-        command("sql", self.target,  # SQLAlchemy compares times as texts with six decimals
+        command("sql", self.target,  # the twin has the six decimals that SQLAlchemy writes
                 "UPDATE orders SET placed = placed || '.000000' WHERE length(placed) = 19")
 
     def purchase(self, **changes):

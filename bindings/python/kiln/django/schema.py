@@ -17,7 +17,7 @@ from typing import Any
 from django.db import Error, NotSupportedError
 from django.db.backends.sqlite3 import schema
 
-from .. import dbapi
+from .. import _orm_partition_key, dbapi
 
 _COPY_ROWS = 2000  # in one transaction
 # The name of a setting, as sqlite_master shows it.  That of an expiry is split after its column.
@@ -31,6 +31,7 @@ def _expiry_by(field: Any) -> str:
 
 class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
     _source: str | None = None  # the quoted table whose rows a rebuild on partitions will copy
+    _partition_key: str | None = None  # the column that has it, during a rebuild
 
     def __enter__(self) -> Any:
         """A concurrent migration could have a conflict, or exceed the limit on memory."""
@@ -41,14 +42,14 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
             self.connection._migrates = False
 
     def _remake_table(self, model: Any, *arguments: Any, **keywords: Any) -> None:
-        """Django rebuilds a table from its model, which lacks compression, feed and expiry."""
+        """Django rebuilds a table from its model, which lacks kiln's named constraints."""
         table = model._meta.db_table
         with self.connection.cursor() as cursor:
             rows = cursor.execute("SELECT sql FROM sqlite_master WHERE type = 'table' AND "
                                   "name = %s COLLATE NOCASE", [table]).fetchall()
         names = _SETTING.findall(rows[0][0]) if rows else []
         # The second is the argument's name before Django 4.2.
-        changes = keywords.get("alter_fields") or filter(None, [keywords.get("alter_field")])
+        changes = keywords.get("alter_fields") or [*filter(None, [keywords.get("alter_field")])]
         renames = {_expiry_by(old): _expiry_by(new) for old, new in changes}
         if (deleted := keywords.get("delete_field")) is not None and any(
                 start == _expiry_by(deleted) for start, _ in names):
@@ -56,10 +57,22 @@ class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
                                     f"by it; first run ALTER TABLE {table} EXPIRE OFF")
         in_steps = self.connection.is_partitioned and not self.collect_sql
         with self._steps(table) if in_steps else contextlib.nullcontext():
-            super()._remake_table(model, *arguments, **keywords)
+            key = _orm_partition_key.split(rows[0][0])[0] if rows else None
+            self._partition_key = {old.column: new.column for old, new in changes}.get(key, key)
+            try:
+                super()._remake_table(model, *arguments, **keywords)
+            finally:
+                self._partition_key = None
             for start, rest in names:
                 self.execute(f"ALTER TABLE {self.quote_name(table)} ADD CONSTRAINT "
                              f"{renames.get(start, start)}{rest}", None)
+
+    def column_sql(self, model: Any, field: Any, *arguments: Any, **keywords: Any) -> Any:
+        """A field's own db_type may already have the constraint."""
+        sql, params = super().column_sql(model, field, *arguments, **keywords)
+        if sql and field.column == self._partition_key and "partition_key" not in sql.lower():
+            sql += _orm_partition_key.CLAUSE
+        return sql, params
 
     @contextlib.contextmanager
     def _steps(self, table: str) -> Iterator[None]:

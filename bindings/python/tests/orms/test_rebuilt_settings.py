@@ -50,6 +50,17 @@ except Error as error:
 else:
     sys.exit("the column of the expiry was removed")
 assert wanted == migrate(m.RemoveField("t", "n"))
+
+migrate(m.SeparateDatabaseAndState(
+    [m.RunSQL(["CREATE TABLE shop_k(id INTEGER PRIMARY KEY, who INT CONSTRAINT partition_key)"])],
+    [m.CreateModel("k", [("id", models.AutoField(primary_key=True)),
+                         ("who", models.IntegerField(null=True))])]))
+for column in "who", "owner", "owner":
+    migrate(m.AlterField("k", "who", models.IntegerField(db_column=column, null=column == "owner")),
+            m.AlterField("k", "id", models.BigAutoField(primary_key=True)))
+    text, = connection.cursor().execute(
+        "SELECT sql FROM sqlite_master WHERE name = 'shop_k'").fetchone()
+    assert re.findall(r'"(\\w+)"[^",]* CONSTRAINT partition_key', text) == [column], text
 """
 
 
@@ -77,6 +88,39 @@ class Rebuilds(unittest.TestCase):
                              [*names[:2], '"EXPIRE `at` AFTER 60 SECONDS"'])
             self.assertEqual([each["name"] for each in sa.inspect(connection).get_indexes("t")],
                              ["ix_t_at"])
+
+    def test_alembic_keeps_the_partition_key(self) -> None:
+        engine = sa.create_engine(f"kiln:///{self.target}")
+        self.addCleanup(engine.dispose)
+        connection = self.enterContext(engine.begin())
+        op = Operations(MigrationContext.configure(connection))
+
+        def key_after_rebuild(*columns: sa.Column, **renames: str) -> str:
+            with op.batch_alter_table("t", recreate="always", reflect_args=columns) as batch:
+                for old, new in renames.items():
+                    batch.alter_column(old, new_column_name=new)
+            text = connection.exec_driver_sql(
+                "SELECT sql FROM sqlite_master WHERE name = 't'").scalar()
+            self.assertEqual(len(re.findall(r"CONSTRAINT partition_key\b", text)), 1, text)
+            return re.findall(r"\t(\w+) .* CONSTRAINT partition_key\b", text)[0]
+
+        for key in ("CONSTRAINT partition_key", "constraint [Partition_Key] NOT NULL",
+                    "CONSTRAINT partition_key CHECK (1)", "CONSTRAINT partition_key PRIMARY KEY",
+                    "CONSTRAINT partition_key CHECK (who > 0)"):
+            with self.subTest(key):
+                connection.exec_driver_sql("DROP TABLE IF EXISTS t")
+                connection.exec_driver_sql(
+                    "CREATE TABLE t(price DECIMAL(8, 2), /* , */ n INT,\n"
+                    f"note TEXT DEFAULT ', constraint partition_key',\nwho INTEGER {key}\n)")
+                self.assertEqual(key_after_rebuild(), "who")
+                if "who" in key:
+                    self.assertRaises(sa.exc.IntegrityError, connection.exec_driver_sql,
+                                      "INSERT INTO t(who) VALUES (0)")
+                    continue
+                self.assertEqual(key_after_rebuild(who="owner"), "owner")
+                other = sa.Column("n", sa.Integer, sa.CheckConstraint("1", name="partition_key"))
+                self.assertEqual(key_after_rebuild(other), "n")
+                self.assertEqual(key_after_rebuild(), "n")
 
     def test_the_children_survive_a_rebuild_and_a_dump(self) -> None:
         engine = sa.create_engine(f"kiln:///{self.target}")
