@@ -60,6 +60,8 @@ says out.txt "the last attempt failed: "
 run 0 backup db running.backup
 says err.txt "warning: archiving is failing"
 says err.txt "Not a directory"
+run 0 restore restored running.backup # it is complete without the archive
+run 0 check restored
 stop
 
 run 0 stat db --json
