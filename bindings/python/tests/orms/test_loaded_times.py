@@ -9,7 +9,7 @@ import unittest
 import sqlalchemy as sa
 
 import kiln.sqlalchemy  # noqa: F401
-from nodes import PROGRAMS
+from nodes import PROGRAMS, OneNode
 
 NOON = datetime.datetime(2024, 3, 25, 12)
 TIMES = [NOON - datetime.timedelta(hours=12), NOON - datetime.timedelta(microseconds=1), NOON,
@@ -24,11 +24,15 @@ class Decorated(sa.TypeDecorator):
 
 
 class LoadedTimes(unittest.TestCase):
-    declared = "DATETIME"
+    declared, planned = "DATETIME", "ix_t_at"
+
+    def target(self):
+        return self.enterContext(tempfile.TemporaryDirectory()) + "/db"
 
     def setUp(self):
-        path = self.enterContext(tempfile.TemporaryDirectory()) + "/db"
-        engine = sa.create_engine(f"kiln:///{path}")
+        super().setUp()
+        path = self.target()
+        engine = sa.create_engine(path if "://" in path else f"kiln:///{path}")
         self.addCleanup(engine.dispose)
         self.table = sa.Table("t", sa.MetaData(), sa.Column("n", sa.Integer),
                               sa.Column("at", sa.DateTime), sa.Column("clock", sa.Time))
@@ -38,7 +42,8 @@ class LoadedTimes(unittest.TestCase):
         lines = "".join(f"{n},{text},{TIMES[n].time()}\n" for n, text in enumerate(CSV))
         subprocess.run([f"{PROGRAMS}kiln", "record", "load", path, "t", "-"], check=True,
                        input="n,at,clock\n" + lines, text=True, capture_output=True, timeout=120)
-        self.connection = self.enterContext(engine.begin())
+        self.connection = self.enterContext(
+            engine.connect().execution_options(isolation_level="AUTOCOMMIT"))
         self.connection.execute(self.table.insert(), [{"n": n, "at": at, "clock": at.time()}
                                                       for n, at in enumerate(TIMES)])
 
@@ -70,16 +75,25 @@ class LoadedTimes(unittest.TestCase):
 
     def test_the_index_is_used(self):
         at, sent = self.table.c.at, []
-        self.connection.execute(self.table.insert(), [{"at": NOON - datetime.timedelta(days=n)}
-                                                      for n in range(3000)])
+        self.connection.execute(self.table.insert().values(
+            [{"at": NOON - datetime.timedelta(days=n)} for n in range(900)]))
         sa.event.listen(self.connection, "before_cursor_execute",
                         lambda *arguments: sent.append(arguments[2:4]))
         for condition in at == NOON, at.between(NOON, NOON), at.in_(TIMES):
             self.connection.execute(sa.select(self.table.c.n).where(condition)).all()
             text, values = sent[-1]
             plan = self.connection.exec_driver_sql("EXPLAIN QUERY PLAN " + text, values).all()
-            self.assertIn("ix_t_at", str(plan))
+            self.assertRegex(str(plan), self.planned)
 
 
 class Instants(LoadedTimes):
     declared = "INSTANT"
+
+
+class Partitions(LoadedTimes, OneNode):
+    planned = "partitions: SELECT .* WHERE"
+
+    def target(self):
+        url = f"kiln://{self.address}/times"
+        self.database(url, 2)
+        return url
