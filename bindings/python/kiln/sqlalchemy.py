@@ -175,7 +175,7 @@ class KilnDialect(SQLiteDialect_pysqlite):
 
     def do_rollback(self, connection: Any) -> None:
         _transactions(connection).forget()
-        connection.rollback()
+        super().do_rollback(connection)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, (), context)
