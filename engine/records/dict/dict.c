@@ -17,8 +17,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/records/codec/record_fills.h"
 #include "engine/db/extension.h"
+#include "engine/records/codec/record_fills.h"
 #include "engine/records/dict/index_condition.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
@@ -598,7 +598,7 @@ container_model(const struct dict_container *old)
                                    .columns = old->columns,
                                    .versions = old->versions,
                                    .defaults = old->defaults,
- .fills = old->fills};
+                                   .fills = old->fills};
 }
 
 static ftk_status
