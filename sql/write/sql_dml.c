@@ -228,6 +228,10 @@ upsert_compile(struct compiler *compiler, const struct sql_node *clause)
     span_drop(compiler, clause->span);
     SQL_TRY(upsert_add(write, &upsert));
     if (target != NULL) {
+        SQL_EACH_CHILD (key, target)
+            if ((key->op & (TREE_NULLS_FIRST | TREE_NULLS_LAST)) != 0)
+                return sql_fail(write->sql, KILN_INVALID, "unsupported use of NULLS %s",
+                                (key->op & TREE_NULLS_FIRST) != 0 ? "FIRST" : "LAST");
         upsert->target = upsert_target(write->table, target);
         if (upsert->target == SQL_TARGET_ANY)
             return sql_fail(
@@ -397,13 +401,12 @@ delete_compile(struct compiler *compiler)
         sql_edit_replace(&compiler->edits,
                          (struct sql_span){compiler->statement->name.text, target->span.text},
                          sqlite3_mprintf(" UPDATE "));
-        sql_edit_replace(&compiler->edits, (struct sql_span){target->span.end, target->span.end},
-                         idle_set(write->table));
+        sql_edit_append(&compiler->edits, target->span.end, idle_set(write->table));
     }
     write->clears = target->next == NULL && sql_node_child(target, TREE_INDEXED) == NULL;
     if (write->clears)
-        sql_edit_replace(&compiler->edits, (struct sql_span){target->span.end, target->span.end},
-                         sqlite3_mprintf(" WHERE " SQL_CLEAR_FUNCTION "()"));
+        sql_edit_append(&compiler->edits, target->span.end,
+                        sqlite3_mprintf(" WHERE " SQL_CLEAR_FUNCTION "()"));
 }
 
 /* *main_out is NULL if the main statement is the tree's text. */
