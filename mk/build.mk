@@ -95,6 +95,8 @@ $(BUILD)/obj/ftk/area.o $(BUILD)/obj/ftk/invariant.o: POINTS := -DFTK_SCHEDULE_Q
 endif
 
 $(UTILS_OBJ): POINTS := -include utils/base/kiln_streams.h
+# Link-time optimization would see that a stub has another type than its callers expect.
+$(STUBS_OBJ): POINTS := -fno-lto
 
 # Only replication/consensus.c sees libraft's header.
 $(RAFT): replication/libraft.sh
@@ -125,7 +127,8 @@ $(BUILD)/internal/lib%.a: $(BUILD)/sources
 	$(call say,AR,$@)
 	$(Q)$(AR) rcs $@ $(filter %.o,$^)
 
-$(BUILD)/bin/kiln: $(UTILS_OBJ) $(LOAD) $(CLIENT) $(OFFLINE) $(INTERNAL)
+$(BUILD)/bin/kiln: private LIBS_PROGRAM := $(COMMAND_ALLOC) $(LIBS)
+$(BUILD)/bin/kiln: $(UTILS_OBJ) $(STUBS_OBJ) $(LOAD) $(CLIENT) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/kilnd: $(KILND_OBJ) $(CLIENT) $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:

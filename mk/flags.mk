@@ -26,6 +26,8 @@ SAN       := -fsanitize=$(SANITIZE) -fno-omit-frame-pointer -fno-sanitize-recove
 CONFIG    += $(if $(findstring thread,$(SANITIZE)),,-DKILN_DEBUG=1)
 else
 PROGRAM_ALLOC := -ljemalloc
+# The shared jemalloc loads libstdc++, which slows the start of the kiln command.
+COMMAND_ALLOC := $(or $(filter /%,$(shell $(CC) -print-file-name=libjemalloc_pic.a)),-ljemalloc)
 endif
 ifdef DEBUG
 CONFIG    += -DKILN_DEBUG=1

@@ -2,7 +2,7 @@
 # mk/lint.mk -- formatting, static analysis and the compilation database.
 
 # For editors and language servers (.clangd says where it is).
-C_SRC := $(LIB_SRC) $(LOAD_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(SUPPORT_SRC) $(TEST_SRC) $(FUZZ_SRC) $(MICRO_SRC)
+C_SRC := $(LIB_SRC) $(LOAD_SRC) $(UTILS_SRC) $(STUBS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(SUPPORT_SRC) $(TEST_SRC) $(FUZZ_SRC) $(MICRO_SRC)
 .PHONY: compile_commands
 compile_commands:
 	@mkdir -p '$(BUILD)'

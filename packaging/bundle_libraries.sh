@@ -17,6 +17,8 @@ unset LD_LIBRARY_PATH LD_PRELOAD
 # shellcheck disable=SC2086 # CC may be several words
 openssl=$(echo OPENSSL_SHLIB_VERSION | ${CC:-gcc} -E -P -imacros openssl/opensslv.h - | tr -d '[:space:]')
 loaded_later=("libcrypto.so.$openssl" libzstd.so.1 libpcre2-8.so.0)
+# So does utils/kiln_deferred.c, for the kiln command.
+[ ! -e kiln ] || loaded_later+=("libssl.so.$openssl" libedit.so.2)
 # Every manylinux system has glibc and GCC's runtime libraries (PEP 600).  Copies of the latter,
 # which jemalloc uses, would need a newer glibc than kiln does.
 system='^(ld-linux.*|ld64|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+))\.so'
@@ -78,6 +80,11 @@ archive_add() {
     fi
 }
 
+allocator_licence_add() {
+    install -m 644 /usr/share/doc/libjemalloc-dev/copyright licenses/jemalloc.txt
+    echo "jemalloc, inside kiln: jemalloc.txt; source package jemalloc" >>licenses/INDEX.txt
+}
+
 raft_licence_add() {
     local file=$raft/raft-0.22.1/LICENSE
     [ -f "$file" ] || file=/usr/share/doc/libraft-dev/copyright
@@ -104,6 +111,7 @@ for name in "${loaded_later[@]}"; do
     [ -e "kiln-$name" ] || library_add "$name"
 done
 [ ! -e kiln ] || archive_add
+[ ! -e kiln ] || allocator_licence_add
 [ ! -e kilnd ] || raft_licence_add
 for file in /usr/share/common-licenses/*; do
     if grep -qF "$file" licenses/*.txt; then install -m 644 "$file" licenses/; fi
