@@ -5,6 +5,7 @@
  * A cache maps address space as it needs it: tables as the file grows (cache_tables.c), frames as
  * pages are charged (cache_extents.c), and zones as large values are used (cache_zones.c).
  */
+#include "cache/cache_file.h"
 #include "cache/cache_internal.h"
 #include "ftk/area.h"
 #include "ftk/mem.h"
@@ -211,12 +212,34 @@ cache_spill_from(struct cache *cache, uint64_t first,
 }
 
 void
+cache_file_forget(struct cache *cache)
+{
+    if (cache->file == NULL)
+        return;
+    cache__ahead_end(cache);
+    (void)ftk_iogroup_wait(&cache->loose);
+    cache->file = NULL;
+}
+
+void
+cache_file_set(struct cache *cache, struct ftk_file *file)
+{
+    struct cache__ahead *ahead = &cache->ahead;
+
+    FTK_ASSERT(cache->file == NULL && ahead->ending);
+    cache->file = file;
+    ahead->fill = NULL;
+    ahead->awake = ahead->ending = false;
+    ahead->at = ahead->count = 0;
+    cache__ahead_init(cache);
+}
+
+void
 cache_close(struct cache *cache)
 {
     if (cache == NULL)
         return;
-    cache__ahead_end(cache);
-    (void)ftk_iogroup_wait(&cache->loose);
+    cache_file_forget(cache);
     for (struct cache_slot *slot = NULL; (slot = cache_slot_next(cache, slot)) != NULL;)
         FTK_ASSERT(atomic_load(&slot->epoch) == 0); /* nobody is in it */
     FTK_ASSERT(atomic_load(&cache->write_left) == 0);

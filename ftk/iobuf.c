@@ -24,6 +24,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/disk_cipher.h"
+#include "ftk/iobuf_pause.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
 
@@ -623,6 +624,22 @@ pending_drain(struct ftk_iobufs *bufs)
 }
 
 void
+ftk_iobufs_pause(struct ftk_iobufs *bufs)
+{
+    FTK_ASSERT(!bufs->shares_aio);
+    if (bufs->aio != NULL)
+        bufs->disk->ops->aio_close(bufs->aio); /* every completion has run, its thread is gone */
+    bufs->aio = NULL;
+}
+
+ftk_status
+ftk_iobufs_resume(struct ftk_iobufs *bufs, enum ftk_aio_kind kind)
+{
+    FTK_ASSERT(bufs->aio == NULL);
+    return bufs->disk->ops->aio_open(bufs->disk, kind, bufs->count, &bufs->aio);
+}
+
+void
 ftk_iobufs_close(struct ftk_iobufs *bufs)
 {
     if (bufs == NULL)
@@ -630,7 +647,7 @@ ftk_iobufs_close(struct ftk_iobufs *bufs)
     if (bufs->shares_aio)
         pending_drain(bufs);
     else
-        bufs->disk->ops->aio_close(bufs->aio); /* every completion has run, its thread is gone */
+        ftk_iobufs_pause(bufs);
     for (uint32_t i = 0; i < bufs->count; i++) {
         FTK_ASSERT(bufs->all[i].state == IOBUF_AVAILABLE);
         ftk_free(bufs->all[i].own_memory);

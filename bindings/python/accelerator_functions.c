@@ -210,6 +210,7 @@ session_create_function(PyObject *self, PyObject *args)
                           &is_deterministic, &callable) ||
         !call_enter(&call, (struct session *)self))
         return NULL;
+    call.session->is_plain = false;
     sqlite3 *sqlite = lib.kiln_sql_sqlite(call.session->sql);
     int flags = SQLITE_UTF8 | (is_deterministic ? SQLITE_DETERMINISTIC : 0);
     if (!results_read_ahead(&call, NULL)) /* SQLite replaces no function while a statement runs */
@@ -239,6 +240,7 @@ session_create_collation(PyObject *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "O!OyO", &PyDict_Type, &kept, &key, &name, &callable) ||
         !call_enter(&call, (struct session *)self))
         return NULL;
+    call.session->is_plain = false;
     if (!results_read_ahead(&call, NULL))
         return call_leave(&call) ? NONE : NULL;
     int code =

@@ -172,6 +172,7 @@ session_load(PyObject *self, PyObject *args)
         return NULL;
     memcpy((void *)&load, (const void *)&function, sizeof(load));
     loading->sql = call.session->sql;
+    call.session->is_plain = false;
     call_detach(&call);
     const kiln_status status = load(NULL, NULL, loading);
     call_attach(&call);

@@ -18,6 +18,7 @@ enum {
 
 static unsigned forks; /* between the process that loaded the module and this one */
 static uint64_t thread_count;
+static uintptr_t token_count;
 static thread_local uint64_t own_serial;
 static thread_local struct call *detached; /* this thread's call, while it is in the library */
 
@@ -399,11 +400,12 @@ session_signals_check(struct session *session)
 }
 
 static int
-progress_callback(void *session, uint64_t done, uint64_t total)
+progress_callback(void *token, uint64_t done, uint64_t total)
 {
     (void)done;
     (void)total;
-    return detached != NULL && detached->session == session && call_poll(detached, POLL_STEPS);
+    return detached != NULL && detached->session->token == (uintptr_t)token &&
+           call_poll(detached, POLL_STEPS);
 }
 
 /* The main thread's interrupt callback.  `context` is the one for calls through ctypes. */
@@ -450,7 +452,9 @@ session_open(PyObject *self, PyObject *args)
         !call_try(&call, session))
         return PyErr_Format(PyExc_RuntimeError, "cannot open this session");
     options.progress = progress_callback;
-    options.progress_context = session;
+    session->token = ++token_count;
+    options.progress_context = (void *)session->token; /* NOLINT(performance-no-int-to-ptr) */
+    session->is_plain = true;
     call_detach(&call);
     kiln_status status = lib.kiln_sql_open(session->db, &options, &sql);
     call_attach(&call);
@@ -459,6 +463,51 @@ session_open(PyObject *self, PyObject *args)
     session->sql = sql;
     (void)call_check(&call, status);
     return call_leave(&call) ? NONE : NULL;
+}
+
+/* No cursor refers to one of its statements, and it has no transaction. */
+static bool
+session_is_idle(const struct session *session)
+{
+    if (session->in_transaction || session->dropped != NULL)
+        return false;
+    for (const struct statement *each = session->newest; each != NULL; each = each->older)
+        if (each->is_used)
+            return false;
+    return true;
+}
+
+/* The cursors of the old session still refer to it, and so find it closed.  The GIL is held
+ * throughout, so no call can begin on either session. */
+static PyObject *
+session_adopt(PyObject *self, PyObject *other)
+{
+    struct session *to = (struct session *)self, *from = (struct session *)other;
+
+    if (!session_is_instance(other) || to->token != 0 || session_is_inherited(to))
+        return PyErr_Format(PyExc_RuntimeError, "only a new session can adopt another");
+    if (!session_is_open(from) || !from->is_plain || !session_is_idle(from))
+        return PyBool_FromLong(false);
+    if (pthread_mutex_trylock(&from->mutex) != 0)
+        return PyBool_FromLong(false);
+    assert(from->reader_count == 0 && from->total_changes == 0 && from->writer == 0);
+    PyObject *empty = to->cache;
+    to->db = from->db;
+    to->sql = from->sql;
+    to->token = from->token;
+    to->cache = from->cache;
+    to->newest = from->newest;
+    to->oldest = from->oldest;
+    to->cached_count = from->cached_count;
+    to->cache_max = from->cache_max;
+    to->is_plain = true;
+    from->sql = NULL;
+    from->progress = NULL;
+    from->cache = empty;
+    from->newest = from->oldest = NULL;
+    from->cached_count = 0;
+    pthread_mutex_unlock(&from->mutex);
+    return PyBool_FromLong(true);
 }
 
 static PyObject *
@@ -533,6 +582,7 @@ session_limit(PyObject *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "ii", &category, &limit) ||
         !call_enter(&call, (struct session *)self))
         return NULL;
+    call.session->is_plain &= limit < 0;
     limit = lib.sqlite3_limit(lib.kiln_sql_sqlite(call.session->sql), category, limit);
     return call_leave(&call) ? PyLong_FromLong(limit) : NULL;
 }
@@ -546,6 +596,7 @@ session_config(PyObject *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "ii", &option, &value) ||
         !call_enter(&call, (struct session *)self))
         return NULL;
+    call.session->is_plain &= value < 0;
     call.is_fragile = true;
     call_detach(&call);
     const kiln_status status = lib.kiln_sql_config(call.session->sql, option, value, &value);
@@ -666,6 +717,7 @@ session_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 
 static PyMethodDef session_methods[] = {
     {"open", session_open, METH_VARARGS, NULL},
+    {"adopt", session_adopt, METH_O, NULL},
     {"close", session_close, METH_NOARGS, NULL},
     {"use", session_use, METH_O, NULL},
     {"load", session_load, METH_VARARGS, NULL},
@@ -685,6 +737,7 @@ static PyMemberDef session_members[] = {
     {"in_transaction", T_BOOL, offsetof(struct session, in_transaction), READONLY, NULL},
     {"total_changes", T_LONGLONG, offsetof(struct session, total_changes), READONLY, NULL},
     {"is_taken", T_BOOL, offsetof(struct session, is_taken), 0, NULL},
+    {"is_plain", T_BOOL, offsetof(struct session, is_plain), 0, NULL},
     {"traces", T_BOOL, offsetof(struct session, traces), 0, NULL},
     {"begins", T_OBJECT, offsetof(struct session, begins), 0, NULL},
     {NULL, 0, 0, 0, NULL},

@@ -59,6 +59,8 @@ struct session {
 
     bool is_taken; /* the database is being closed */
     bool is_dbapi;
+    bool is_plain;   /* it has only run queries, and a new session would behave the same */
+    uintptr_t token; /* the context of the progress callback of `sql` */
 
     /* Only for kiln.dbapi. */
     uint64_t thread;    /* the only one that may use it, or 0 */

@@ -217,6 +217,7 @@ statement_compile(struct call *call, struct statement *statement, size_t size)
     const char *bytes = PyUnicode_AsUTF8AndSize(statement->text, NULL);
     size_t used;
 
+    session->is_plain &= statement->verb == KILN_VERB_QUERY || statement->verb == KILN_VERB_CONTROL;
     call_detach(call);
     kiln_status status =
         lib.kiln_sql_prepare(session->sql, bytes, size, &used, &statement->compiled);

@@ -2,6 +2,7 @@
 /* engine/open/overlay.c -- see engine/open/overlay.h. */
 #include "engine/open/overlay.h"
 
+#include "cache/cache_file.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/merger.h"
 #include "engine/open/durable_pin.h"
@@ -10,7 +11,9 @@
 #include "engine/open/marked_pages.h"
 #include "engine/open/open_internal.h"
 #include "engine/recovery/recovery.h"
+#include "engine/space/space_file.h"
 #include "engine/txn/presence.h"
+#include "ftk/iobuf_pause.h"
 #include "ftk/kernel_cache.h"
 #include "ftk/lease.h"
 #include "ftk/local_file.h"
@@ -305,6 +308,61 @@ out:
     rfl_peek_close(db->restored_log);
     db->restored_log = NULL;
     ftk_dir_close(dir);
+    return rc;
+}
+
+/* ---- without its files ---- */
+
+void
+overlay_files_close(kiln_db *db)
+{
+    FTK_ASSERT(db->overlay && db->hold.released && cache_dirty_bytes(db->cache) == 0);
+    FTK_ASSERT(atomic_load(&db->open_txns) == 0);
+    cache_file_forget(db->cache);
+    ftk_iobufs_pause(db->bufs);
+    space_file_set(db->space, NULL);
+    ftk_file_close(db->data);
+    ftk_file_close(db->data_cached);
+    ftk_file_close(db->lock_file);
+    ftk_dir_close(db->dir);
+    db->data = db->data_cached = db->lock_file = NULL;
+    db->dir = NULL;
+}
+
+/* No writer has come if the lock file has the overlay's token, and still names its checkpoint. */
+static ftk_status
+unwritten_check(kiln_db *db)
+{
+    uint64_t fences[2];
+    bool closed;
+    ftk_status rc;
+
+    FTK_TRY(log_fences_read(db, fences));
+    FTK_TRY(header_was_settled(db, &closed));
+    if (fences[1] != db->hold.fence || !closed)
+        rc = FTK_FAIL(FTK_CONFLICT, "%s has been opened for writing", db->path);
+out:
+    return rc;
+}
+
+ftk_status
+overlay_files_reopen(kiln_db *db)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(db->overlay && db->dir == NULL && db->hold.released);
+    FTK_TRY(db_dir_open(db));
+    FTK_TRY(db_lock(db));
+    FTK_TRY(unwritten_check(db));
+    FTK_TRY(files_open(db));
+    FTK_TRY(durable_guests_heed(db));
+    FTK_TRY(ftk_iobufs_resume(db->bufs, db->aio_kind));
+    cache_file_set(db->cache, db->data_cached);
+    space_file_set(db->space, db->data_cached);
+    lock_file_reopen(db);
+out:
+    if (rc != FTK_OK)
+        overlay_files_close(db);
     return rc;
 }
 

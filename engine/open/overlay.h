@@ -30,6 +30,13 @@ ftk_status overlay_open(const struct overlay_options *options, kiln_db **db_out)
  * to check that no writer has come.  Either may be repeated.  errors: those of ftk_file_mark. */
 void overlay_release(kiln_db *db);
 ftk_status overlay_hold(kiln_db *db);
+/* Close the files and the jobs of an overlay that was opened `alone`, and keep its memory.  It is
+ * not in use, and has no private page.  Only the next call or db_free may follow. */
+void overlay_files_close(kiln_db *db);
+/* Open them again under the lock, as overlay_open does.  It stays released.
+ * errors: FTK_CONFLICT (a writer has opened the database since), and those of overlay_open.  The
+ * files are then closed. */
+ftk_status overlay_files_reopen(kiln_db *db);
 /* Apply the log in [lsn_start, lsn_end).  The caller has the writer lock.  After an error some of
  * the commits may have been applied. */
 ftk_status overlay_replay(kiln_db *db, uint64_t lsn_start, uint64_t lsn_end);

@@ -16,6 +16,7 @@
 #include "engine/open/open.h"
 #include "engine/share/guest_alone.h"
 #include "engine/share/guest_archive.h"
+#include "engine/share/guest_shelf.h"
 #include "engine/share/guest_wait.h"
 #include "engine/share/ownership.h"
 #include "ftk/lease.h"
@@ -49,8 +50,8 @@ read_only_become(kiln_db *handle)
         (handle->options.flags & ~(uint32_t)KILN_CREATE) | (uint32_t)KILN_OPEN_READONLY;
 }
 
-static void
-files_close(kiln_db *handle)
+void
+guest_files_close(kiln_db *handle)
 {
     ftk_file_close(handle->data);
     ftk_file_close(handle->lock_file);
@@ -69,30 +70,29 @@ lock_open(kiln_db *handle)
 }
 
 /* The mark comes first: from then on every new owner has a ring. */
-static ftk_status
-files_open(kiln_db *handle)
+ftk_status
+guest_files_open(kiln_db *handle, struct header *header_out)
 {
     const unsigned flags = FTK_OPEN_LOCKABLE | (handle->read_only ? FTK_OPEN_READ_ONLY : 0);
-    struct header header;
     ftk_status rc = ftk_file_open_in(handle->dir, DATA_FILE, flags, &handle->data);
 
     if (rc != FTK_OK && !handle->read_only && is_denied()) {
         read_only_become(handle);
-        return files_open(handle);
+        return guest_files_open(handle, header_out);
     }
     FTK_TRY(rc);
     ftk_file_allow_parking(handle->data, handle->dir);
     FTK_TRY(ftk_file_mark(handle->data, SHARE_MARK, true));
-    FTK_TRY(durable_header_read(handle->data, &header));
+    FTK_TRY(durable_header_read(handle->data, header_out));
     if (handle->options.flags & KILN_EXCLUSIVE)
         FTK_TRY(FTK_FAIL(FTK_EXISTS, "a database already exists in %s", handle->path));
-    FTK_TRY(db_keys_unlock(handle, &header));
+    FTK_TRY(db_keys_unlock(handle, header_out));
     rc = lock_open(handle);
     if (rc == FTK_NOTFOUND || (rc != FTK_OK && is_denied()))
         rc = FTK_OK;
 out:
     if (rc != FTK_OK)
-        files_close(handle);
+        guest_files_close(handle);
     return rc;
 }
 
@@ -252,7 +252,8 @@ guest_new(kiln_db *handle)
     guest->handle = handle;
     ftk_mutex_init(&guest->takeover);
     ftk_mutex_init(&guest->mutex);
-    return guest_keeper_open(guest);
+    guest_keeper_open(guest);
+    return guest_alone_open(guest);
 }
 
 /* The owner's open creates or converts data.kdb, or says why it cannot be used. */
@@ -260,6 +261,7 @@ static ftk_status
 open_as_founder(struct guest *guest)
 {
     kiln_db *handle = guest->handle, *owner;
+    struct header header;
     ftk_status rc;
 
     FTK_TRY(ownership_acquire(guest));
@@ -268,7 +270,7 @@ open_as_founder(struct guest *guest)
     ftk_cipher_close(handle->keys.data);
     handle->keys.data = NULL;
     db_keys_inherit(handle, &owner->keys);
-    FTK_TRY(files_open(handle));
+    FTK_TRY(guest_files_open(handle, &header));
     guest_owner_note(guest, owner);
     guest_claim(guest);
 out:
@@ -357,7 +359,8 @@ open_once(struct guest *guest)
 {
     kiln_db *handle = guest->handle;
     const kiln_secret *secret = handle->options.secret;
-    ftk_status rc = handle->data != NULL ? FTK_OK : files_open(handle);
+    struct header header;
+    ftk_status rc = handle->data != NULL ? FTK_OK : guest_files_open(handle, &header);
 
     if (rc != FTK_OK && handle->options.secret != secret) /* the owner's open would lack it */
         return rc;
@@ -492,6 +495,10 @@ guest_close(struct guest *guest)
 {
     ftk_status rc = FTK_OK;
 
+    if (guest->is_shelved) {
+        guest_free(guest->handle);
+        return rc;
+    }
     ftk_job_stop(&guest->keeper);
     if (views_in_use(guest) + ownership_users(guest) + atomic_load(&guest->handle->open_txns) > 0) {
         guest_keeper_start(guest);

@@ -112,6 +112,9 @@ struct guest {
     uint64_t searched_ns; /* `built_ns` of the last view in which it has looked for tasks */
     _Atomic bool timed;   /* that view may have a timed duty */
     uint64_t timed_ns;    /* it looks for due work again at this time */
+
+    bool is_shelved;      /* guest_shelf.h */
+    uint64_t shelf_stamp; /* 0: it has none */
 };
 
 static inline struct view *
@@ -157,7 +160,7 @@ ftk_status guest_recover(struct guest *guest);
 
 /* ---- guest_keeper.c ---- */
 
-ftk_status guest_keeper_open(struct guest *guest);
+void guest_keeper_open(struct guest *guest);
 void guest_keeper_start(struct guest *guest);
 /* The last owner has died or failed, and has left commits that are not durable. */
 bool guest_has_legacy(const struct guest *guest);

@@ -140,6 +140,13 @@ guest_is_brief(const struct guest *guest)
     return atomic_load(&guest->handle->alone->brief);
 }
 
+void
+guest_brief_restart(struct guest *guest)
+{
+    FTK_ASSERT(guest_is_brief(guest));
+    guest->handle->alone->reads = 0;
+}
+
 /* Rule 1.  The view may be closed as soon as the count is decremented. */
 static uint64_t
 use_end(kiln_db *db, _Atomic uint64_t *count)

@@ -33,6 +33,7 @@ void guest_alone_free(struct guest *guest);       /* after its views */
 /* At the end of the open: become brief, or else start the keeper.  errors: FTK_NOMEM. */
 ftk_status guest_alone_begin(struct guest *guest);
 bool guest_is_brief(const struct guest *guest);
+void guest_brief_restart(struct guest *guest); /* a brief handle counts its reads from 0 again */
 /* Rule 3.  guest->mutex is held.  errors: FTK_NOMEM (it stays brief). */
 ftk_status guest_brief_end(struct guest *guest);
 

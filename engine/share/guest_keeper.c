@@ -248,11 +248,10 @@ keeper_run(void *context)
     return ftk_job_next_tick(review_ns != 0 ? review_ns : KEEPER_NS);
 }
 
-ftk_status
+void
 guest_keeper_open(struct guest *guest)
 {
     ftk_job_open_stopped(&guest->keeper, "kiln-guest", FTK_JOB_POLLING, keeper_run, guest);
-    return guest_alone_open(guest);
 }
 
 void

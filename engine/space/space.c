@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "engine/space/space_file.h"
 #include "engine/space/space_internal.h"
 #include "engine/space/space_sides.h"
 #include "ftk/mem.h"
@@ -701,7 +702,6 @@ space_open(const struct space_options *options, struct space **space_out)
     *space_out = NULL;
     FTK_TRY(FTK_NEW(&space));
     ftk_mutex_init(&space->mutex);
-    space__grower_init(space);
     space->file = options->file;
     space->cache = options->cache;
     space->page_bytes = options->page_bytes;
@@ -710,6 +710,7 @@ space_open(const struct space_options *options, struct space **space_out)
     space->salt = options->salt;
     space->read_only = options->read_only;
     space->checkpoint = options->checkpoint;
+    space__grower_init(space);
     FTK_ASSERT(options->page_bytes >= 4096 &&
                (options->page_bytes & (options->page_bytes - 1)) == 0);
     FTK_ASSERT(cache_zone_pages(cache_fast(space->cache)) == UINT64_C(1) << space->group_shift);
@@ -768,6 +769,13 @@ space_detach(struct space *space, uint64_t *first_out)
     *first_out = first;
 out:
     return rc;
+}
+
+void
+space_file_set(struct space *space, struct ftk_file *file)
+{
+    FTK_ASSERT(space->read_only);
+    space->file = file;
 }
 
 void

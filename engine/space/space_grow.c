@@ -240,7 +240,8 @@ space__grower_init(struct space *space)
 {
     ftk_mutex_init(&space->grower.mutex);
     ftk_cond_init(&space->grower.changed);
-    (void)ftk_job_open(&space->grower.job, "kiln-grower", FTK_JOB_OPTIONAL, grower_run, space);
+    if (!space->read_only)
+        (void)ftk_job_open(&space->grower.job, "kiln-grower", FTK_JOB_OPTIONAL, grower_run, space);
 }
 
 void

@@ -169,6 +169,9 @@ class Database:
     exception in it, or a KeyboardInterrupt, cancels the work and is raised by the method.
     """
     _durability = Durability.FULL
+    # If kiln.dbapi has opened it: the connections that are not closed, and its key there.
+    _connections = 0
+    _name: object = None
 
     def __init__(self, handle: DbHandle, path: Path | None, inbox: Inbox | None) -> None:
         self._handle, self.path, self._inbox = handle, path, inbox

@@ -3,6 +3,11 @@
 
 The session's handle counts as a transaction of the database, so the rules of _handles.py apply: the
 database's close ends it, and a forked child forgets it.
+
+Many programs connect for each request.  So the close of a directory's last connection *shelves* the
+database if the library allows that (kiln_shelf.h): it releases all files, and keeps the memory.  A
+session that has only run queries stays with it.  The next connection with the same `Traits` takes
+both, unless the files have changed.
 """
 import contextlib
 import ctypes as ct
@@ -15,6 +20,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from . import _database
 from . import _native as c
@@ -23,7 +29,7 @@ from ._dbapi_session import failure, translated
 from ._export import Export
 from ._finalizer import finalized
 from ._handles import DbHandle
-from ._library import Error, as_name, as_path, lib, milliseconds
+from ._library import Error, as_name, as_path, interrupts, lib, milliseconds
 from ._secret import Secret
 from ._session import MISUSE, Session
 from ._sqlite3_trace import expanded
@@ -39,11 +45,35 @@ _open_lock = threading.RLock()
 # The stamp that a database's secret had when its passphrase was last accepted.
 _accepted = weakref.WeakKeyDictionary[Database, int]()
 
+_SHELF_MAX = 4  # databases
+_shelf: "dict[Traits, _Shelved]" = {}  # the oldest first; guarded by _open_lock
+
+
+class Traits(NamedTuple):
+    """What an open of a directory and its session depend on, without a secret or cache_bytes."""
+    path: str
+    mode: str
+    timeout: float
+    cached: int
+    detect_types: int
+    switches: tuple[str, ...]  # the pragmas that connect() sets
+    log_level: int
+
+
+class _Shelved(NamedTuple):
+    database: Database
+    handle: "_SessionHandle | None"
+
+
+def log_level() -> int:
+    return max(_database._LOGGER.getEffectiveLevel(), _database._LOGGER.manager.disable + 1)
+
 
 def _after_fork() -> None:
     global _open_lock
     _open_lock = threading.RLock()
     _open.clear()
+    _shelf.clear()
 
 
 os.register_at_fork(after_in_child=_after_fork)
@@ -53,14 +83,29 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
     if _open:
         with _open_lock, contextlib.suppress(OSError, KeyError):
             if not (database := _open[key()]).closed:
+                database._connections += 1
                 return database
     database = opener()
     with _open_lock:
         other = _open.get(name := key())
         if other is not None and not other.closed:
+            other._connections += 1
             return other
         _open[name] = database
+        database._connections, database._name = 1, name
     return database
+
+
+def _is_last_connection(database: Database) -> bool:
+    """Count the close of a connection.  After True, no other one can get the database, and the
+    library has no message to deliver."""
+    with _open_lock:
+        database._connections -= 1
+        if database._connections > 0:
+            return False
+        if _open.get(database._name) is database:
+            del _open[database._name]
+    return database._inbox is not None and database._inbox.is_quiet()
 
 
 def _replace_empty_file(path: str) -> bool:
@@ -164,9 +209,12 @@ class LocalSession:
     """
     tracer: Callable[[str], object] | None = None
 
-    def __init__(self, database: Database, timeout: float, readonly: bool, cached: int) -> None:
-        self.handle = handle = _SessionHandle(database._handle, timeout)
+    def __init__(self, database: Database, timeout: float, readonly: bool, cached: int,
+                 traits: Traits | None = None, shelved: _SessionHandle | None = None) -> None:
+        """With `traits`, its close may shelve the database."""
+        self.handle = handle = shelved or _SessionHandle(database._handle, timeout)
         self.database: Database | None = database
+        self._traits = traits
         self._callbacks: dict[object, object] = {}
         self.idle_options: dict[int, bool] = {}  # see _sqlite3_config.py
         flags = c.KILN_SQL_READONLY if readonly else 0
@@ -175,7 +223,8 @@ class LocalSession:
             handle.db.transactions.add(handle)
             handle.open(db, flags, milliseconds(timeout), int(min(cached, sys.maxsize)))
 
-        handle.db.call(open_session)
+        if shelved is None:
+            handle.db.call(open_session)
         if database._durability != Durability.FULL:
             self._report_durability(database)
 
@@ -183,9 +232,47 @@ class LocalSession:
         if hasattr(self, "handle"):  # a signal can interrupt __init__
             self.handle.end()
 
+    @classmethod
+    def unshelve(cls, traits: Traits) -> "LocalSession | None":
+        with _open_lock:
+            shelved = _shelf.get(traits)
+            if shelved is None or shelved.database._name in _open:
+                return None
+            database, handle = _shelf.pop(traits)
+        if not database._handle.unshelve():
+            database.close()
+            return None
+        interrupts.start()
+        with _open_lock:
+            _open.setdefault(database._name, database)
+            database._connections += 1
+        return cls(database, traits.timeout, traits.mode == "ro", traits.cached, traits, handle)
+
     def close(self) -> None:
-        self.handle.end()
+        database, traits = self.database, self._traits
+        if database is None or traits is None or not self.handle.is_open:
+            self.handle.end()
+        else:
+            self._shelve(database, traits)
         self.database = None
+
+    def _shelve(self, database: Database, traits: Traits) -> None:
+        """End the session.  A database that is not shelved is closed by its last reference."""
+        db, spare = database._handle, _SessionHandle(database._handle, traits.timeout)
+        try:
+            db.transactions.add(spare)
+            has_spare = spare.adopt(self.handle)
+            self.handle.end()
+            if not _is_last_connection(database) or not db.shelve(spare):
+                return
+            with _open_lock:
+                dropped = [_shelf.pop(traits, None)]  # they are closed without the lock
+                if len(_shelf) == _SHELF_MAX:
+                    dropped.append(_shelf.pop(next(iter(_shelf))))
+                _shelf[traits] = _Shelved(database, spare if has_spare else None)
+        finally:
+            if not (db.is_shelved and spare.is_open):
+                spare.end()
 
     @property
     def in_transaction(self) -> bool:

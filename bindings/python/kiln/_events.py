@@ -90,6 +90,10 @@ class Inbox:
         if self._unclaimed and self._take(0) == c.KILN_OK:
             self.start()
 
+    def is_quiet(self) -> bool:
+        """While no other thread has the database: there is neither a thread nor a message."""
+        return bool(self._unclaimed) and not self._event and self._take(0) != c.KILN_OK
+
     def _take(self, timeout_ms: int) -> int:
         return int(lib.kiln_inbox_take(self._pointer, timeout_ms, ct.byref(self._event),
                                        ct.byref(self._level)))

@@ -13,7 +13,8 @@
    is refused.  One may come behind any call, so what was seen before `busy` was set means nothing.
 4. A database's pointer is used by threads that are listed in `calls`.  The close sets `closing`,
    which refuses new calls and cancels long ones, aborts each transaction between two of its calls,
-   and frees the pointer when both `calls` and the transactions are gone.
+   and frees the pointer when both `calls` and the transactions are gone.  A shelved database
+   (kiln_shelf.h) keeps `closing` set.
 5. No Python code runs on the library's threads or under its locks (kiln_inbox).
 6. The child of a fork forgets all pointers without touching them.
 7. Iterators that the program gets are generators, which refuse a second caller.  itertools.chain
@@ -216,7 +217,7 @@ class DbHandle:
     def __init__(self) -> None:
         self.pointer = ct.c_void_p()
         self.lock = threading.RLock()  # among those who close
-        self.closing = False
+        self.closing = self.is_shelved = False
         self.ended = "the database is closed"
         self.calls: dict[object, int] = {}  # the thread of each
         self.transactions: set[Any] = set()  # TxnHandles, and the sessions of kiln.dbapi
@@ -305,16 +306,37 @@ class DbHandle:
         self.refuse_own_writer()
         self.await_greenlets()
 
+    def shelve(self, idle_session: object) -> bool:
+        """As kiln_shelve.  It refuses if anything else uses the database."""
+        with self.lock:
+            if self.closing or not self.pointer:
+                return False
+            try:
+                self.closing = True
+                if not self.calls and self.transactions <= {idle_session}:
+                    self.is_shelved = lib.kiln_shelve(self.pointer)
+            finally:
+                self.closing = self.is_shelved
+            return self.is_shelved
+
+    def unshelve(self) -> bool:
+        """As kiln_unshelve.  The exit may have closed the database."""
+        with self.lock:
+            if not self.is_shelved or not lib.kiln_unshelve(self.pointer):
+                return False
+            self.closing = self.is_shelved = False
+            return True
+
     def close(self, patience: float = float("inf")) -> None:
         me, deadline = threading.get_ident(), time.monotonic() + patience
         if self.pointer and (me in list(self.calls.values())
                              or any(txn.busy == me for txn in list(self.transactions))):
             raise StateError("cannot close a database from inside one of its own calls")
         with self.lock:
-            if self.closing:  # a signal handler or a finalizer has interrupted the close
-                return
+            if self.closing and not self.is_shelved:
+                return  # a signal handler or a finalizer has interrupted the close
             try:
-                self.closing = True
+                self.closing, self.is_shelved = True, False
                 while self.pointer and not self._quiet():
                     if time.monotonic() > deadline:
                         return

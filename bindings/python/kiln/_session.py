@@ -60,6 +60,7 @@ class Session:
     total_changes: int
     is_open: bool
     is_taken: bool                            # set it to refuse further calls
+    is_plain: bool                            # it has run only queries, and has no settings
     traces: bool
     holder: Literal["self", "other"] | None   # the thread that is inside a call
     begins: str | None                        # the BEGIN that precedes a write of kiln.dbapi
@@ -67,6 +68,12 @@ class Session:
     def open(self, db: ct.c_void_p, flags: int, wait_ms: int, cached: int,
              state: ct.c_void_p = ..., /) -> None:
         """load_sql() must have been called.  `state` is a kiln_sql_state to join."""
+
+    def adopt(self, other: "Session", /) -> bool:
+        """In place of open(): take the kiln_sql and the statements of `other`, which is then closed.
+
+        Returns False, and changes nothing, unless `other` is plain and idle.
+        """
 
     def serve_dbapi(self, writers: set[Any], checks_thread: bool, detect_types: int, /) -> None:
         """The session is a member of `writers` while its transaction has written."""

@@ -28,7 +28,7 @@ from . import _native as c
 from ._accelerate import accelerator
 from ._database import Database
 from ._dbapi_cursor import Cursor, Row, describe
-from ._dbapi_local import LocalSession, open_directory, open_memory
+from ._dbapi_local import LocalSession, Traits, log_level, open_directory, open_memory
 from ._dbapi_remote import LIMITS, Query, RemoteSession, RemoteStatement, prepare
 from ._dbapi_session import BadSecretError, InDoubtError, RetryError, failure, parse, translated
 from ._secret import Secret, checked_secret
@@ -170,8 +170,9 @@ class Connection(sqlite3.Connection):
         self._autocommit = self._checked_autocommit(autocommit)
         self._settings: dict[object, Callable[[Connection], object]] = {}  # to repeat after a fork
         self._has_temporaries = False
+        self._switches = tuple(filter(switches.get, switches))
         self._open()
-        for name in filter(switches.get, switches):
+        for name in self._switches:
             self._switch_on(name)
         if autocommit is False:
             self._control("BEGIN")
@@ -182,6 +183,24 @@ class Connection(sqlite3.Connection):
         except BaseException:
             self.close()
             raise
+        if isinstance(self._session, LocalSession):
+            self._session.handle.is_plain = True  # the pragma is one of its traits
+
+    def _open_local(self) -> LocalSession:
+        kind, place, mode = self._target
+        traits = None
+        if kind == "directory" and self._secret is None and not self._cache_bytes:
+            traits = Traits(place, mode, self._timeout, self._cached, self._detect_types,
+                            self._switches, log_level())
+            if (session := LocalSession.unshelve(traits)) is not None:
+                return session
+        if kind == "directory":
+            database = open_directory(place, mode, self._timeout, self._secret, self._cache_bytes)
+        else:
+            database = open_memory(place, self._secret) if kind == "memory" else place
+        if self._cache_bytes:  # another connection may have opened it
+            _library.check(database._handle.call(_library.lib.kiln_db_cache_set, self._cache_bytes))
+        return LocalSession(database, self._timeout, mode == "ro", self._cached, traits)
 
     def _open(self) -> None:
         kind, place, mode = self._target
@@ -189,15 +208,8 @@ class Connection(sqlite3.Connection):
             if kind == "address":
                 self._session = RemoteSession(place, mode, self._timeout, self._credentials)
             else:
-                database = (open_directory(place, mode, self._timeout, self._secret,
-                                           self._cache_bytes)
-                            if kind == "directory"
-                            else open_memory(place, self._secret) if kind == "memory" else place)
-                if self._cache_bytes:  # another connection may have opened it
-                    _library.check(database._handle.call(_library.lib.kiln_db_cache_set,
-                                                         self._cache_bytes))
-                session = LocalSession(database, self._timeout, mode == "ro", self._cached)
-                session.handle.serve_dbapi(database._handle.writers.open, self._checks_thread,
+                session = self._open_local()
+                session.handle.serve_dbapi(session.handle.db.writers.open, self._checks_thread,
                                            self._detect_types)
                 session.handle.begins = self._begin_text()
                 self._session, self._native = session, session.handle

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A connection that takes a shelved database behaves like a new one (kiln/_dbapi_local.py)."""
+import contextlib
+import gc
+import os
+import shutil
+import sqlite3
+import threading
+
+import kiln
+import kiln.dbapi
+import kiln.sqlite3
+from kiln import _dbapi_local
+from support import Case
+
+
+def visit(text, path="db", module=kiln.dbapi, **keywords):
+    with contextlib.closing(module.connect(path, **keywords)) as connection, connection:
+        return connection.execute(text).fetchall()
+
+
+def descriptors():
+    return len(os.listdir("/proc/self/fd"))
+
+
+class Shelf(Case):
+    def setUp(self):
+        super().setUp()
+        _dbapi_local._shelf.clear()
+        self.fill("db", 1)
+
+    def fill(self, path, number):
+        visit("CREATE TABLE t(a INTEGER PRIMARY KEY, b DATE)", path)
+        visit(f"INSERT INTO t VALUES ({number}, '2020-01-02')", path)
+
+    def shelved(self):
+        (entry,) = _dbapi_local._shelf.values()
+        return entry
+
+    def test_readers_reuse_the_database_and_the_session(self):
+        for module in kiln.dbapi, kiln.sqlite3:
+            _dbapi_local._shelf.clear()
+            visit("SELECT a FROM t", module=module)
+            database = self.shelved().database
+            for _ in range(100):
+                self.assertEqual(visit("SELECT a FROM t", module=module), [(1,)])
+                self.assertIs(self.shelved().database, database)
+                self.assertIsNotNone(self.shelved().handle)
+
+    def test_a_closed_connection_holds_no_file(self):
+        gc.collect()
+        before = descriptors()
+        visit("SELECT a FROM t")
+        self.assertTrue(self.shelved().database._handle.is_shelved)
+        self.assertEqual(descriptors(), before)
+        kiln.open("db").close()
+        kiln.remove("db")
+        self.assertRaisesRegex(sqlite3.OperationalError, "no such table", visit, "SELECT a FROM t")
+
+    def test_it_sees_what_has_changed(self):
+        self.fill("other", 7)
+        shutil.copytree("db", "copy")
+        visit("SELECT * FROM t")
+        visit("ALTER TABLE t ADD COLUMN c DEFAULT 5", timeout=1)
+        self.assertEqual(visit("SELECT a, c FROM t"), [(1, 5)])
+        shutil.copytree("copy", "db", dirs_exist_ok=True)
+        self.assertEqual(len(visit("SELECT * FROM t")[0]), 2)
+        os.rename("db", "old")
+        os.rename("other", "db")
+        self.assertEqual(visit("SELECT a FROM t"), [(7,)])
+
+    def test_it_writes(self):
+        for number in range(2, 6):
+            self.assertEqual(visit("SELECT max(a) FROM t"), [(number - 1,)])
+            visit(f"INSERT INTO t(a) VALUES ({number})")
+
+    def test_no_state_passes_to_the_next_connection(self):
+        def state():
+            with contextlib.closing(kiln.dbapi.connect("db")) as connection:
+                found = [connection.getlimit(sqlite3.SQLITE_LIMIT_COLUMN), connection.in_transaction]
+                for text in ("SELECT f()", "SELECT 'a' < 'b' COLLATE c", "SELECT * FROM temp.u",
+                             "SELECT * FROM pragma_query_only", "SELECT * FROM pragma_database_list",
+                             "SELECT total_changes(), last_insert_rowid(), (SELECT count(*) FROM t)"):
+                    try:
+                        found.append(connection.execute(text).fetchall())
+                    except sqlite3.Error as error:
+                        found.append(str(error))
+                return found
+
+        fresh = state()
+        for change in (lambda c: c.create_function("f", 0, lambda: 1),
+                       lambda c: c.create_collation("c", lambda a, b: 0),
+                       lambda c: c.setlimit(sqlite3.SQLITE_LIMIT_COLUMN, 5),
+                       lambda c: c.set_progress_handler(lambda: 1, 1),
+                       lambda c: c.interrupt(),
+                       lambda c: c.execute("PRAGMA query_only = ON"),
+                       lambda c: c.execute("ATTACH ':memory:' AS more"),
+                       lambda c: c.execute("BEGIN"),
+                       lambda c: c.executescript("CREATE TEMP TABLE u(a); INSERT INTO u VALUES (1)")):
+            with contextlib.closing(kiln.dbapi.connect("db")) as connection:
+                change(connection)
+            self.assertEqual(state(), fresh)
+
+    def test_other_traits_get_another_session(self):
+        plain = visit("SELECT b FROM t")
+        self.assertNotEqual(visit("SELECT b FROM t", detect_types=sqlite3.PARSE_DECLTYPES), plain)
+        self.assertEqual(visit('SELECT "word"', module=kiln.sqlite3), [("word",)])
+        self.assertEqual(visit("SELECT * FROM pragma_sqlite_defaults"), [(0,)])
+        for timeout in range(10):
+            visit("SELECT 1", timeout=timeout)
+        self.assertEqual(len(_dbapi_local._shelf), _dbapi_local._SHELF_MAX)
+
+    def test_the_cursors_of_the_old_connection_stay_closed(self):
+        old = kiln.dbapi.connect("db")
+        cursor = old.execute("SELECT a FROM t")
+        cursor.fetchall()
+        old.close()
+        with contextlib.closing(kiln.dbapi.connect("db")):
+            self.assertRaises(sqlite3.ProgrammingError, cursor.execute, "SELECT a FROM t")
+            self.assertRaises(sqlite3.ProgrammingError, old.execute, "SELECT a FROM t")
+
+    def test_an_open_connection_keeps_the_database(self):
+        with contextlib.closing(kiln.dbapi.connect("db")) as first:
+            visit("SELECT a FROM t")
+            self.assertFalse(_dbapi_local._shelf)
+            self.assertEqual(first.execute("SELECT a FROM t").fetchall(), [(1,)])
+        self.shelved()
+
+    def test_an_encrypted_database_is_not_kept(self):
+        secret = kiln.Secret(key=bytes(range(32)))
+        visit("CREATE TABLE t(a)", "secret", secret=secret)
+        visit("SELECT * FROM t", "secret", secret=secret)
+        self.assertFalse(_dbapi_local._shelf)
+
+    def test_a_forked_child_opens_it_again(self):
+        visit("SELECT a FROM t")
+        if (child := os.fork()) == 0:
+            try:
+                visit("INSERT INTO t(a) VALUES (2)")
+                os._exit(0)
+            finally:
+                os._exit(1)
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+        self.assertEqual(visit("SELECT a FROM t"), [(1,), (2,)])
+
+    def test_threads_see_their_own_commits(self):
+        failures = []
+
+        def run(first):
+            try:
+                for number in range(first, first + 10):
+                    visit(f"INSERT INTO t(a) VALUES ({number})", timeout=60)
+                    for _ in range(20):
+                        found = visit(f"SELECT a FROM t WHERE a = {number}", timeout=60)
+                        self.assertEqual(found, [(number,)])
+            except Exception as error:
+                failures.append(error)
+
+        threads = [threading.Thread(target=run, args=[100 * n]) for n in range(1, 4)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        self.assertEqual(failures, [])
