@@ -15,6 +15,7 @@
 enum {
     NEIGHBOURS = 32,                  /* pages, a part of 64 */
     NEIGHBOURS_LIMIT_MIN = 128 << 20, /* bytes: a small cache is soon full */
+    LONE_MISSES = 16, /* cost about as much as starting asynchronous I/O */
     FILL_READS = 8,                   /* batches of CACHE__BATCH_PAGES under way at most, */
     FILL_READS_BESIDE = 2,            /* while others miss pages */
 };
@@ -46,6 +47,8 @@ cache__fill_around(struct cache *cache, uint64_t page_id)
     size_t count = 0;
 
     if (!cache_reads_around(cache) || atomic_load(&cache->fills) > 0)
+        return;
+    if (atomic_load(&cache->misses) <= LONE_MISSES) /* a short visit needs no more */
         return;
     /* A cache that spills may serve only one query, and finds most pages in the kernel's cache. */
     if (cache->spill_open != NULL && atomic_load(&cache->misses) <= NEIGHBOURS)

@@ -368,8 +368,10 @@ compact_at_close(kiln_db *db)
         packing.note == PACKING_BY_CLOSE && may_rewrite(db) && !compact_close_is_awaited(db);
     filled = layers_merge(&packing);
     filled |= leaves_fill(&packing);
-    FTK_TRY(db->tenure != NULL ? checkpointer_run_here(db->checkpointer, false)
-                               : checkpointer_run(db->checkpointer, false));
+    if (db->tenure != NULL || db_is_unwritten(db)) /* a short visit starts no thread for it */
+        FTK_TRY(checkpointer_run_here(db->checkpointer, false));
+    else
+        FTK_TRY(checkpointer_run(db->checkpointer, false));
     if (!packing.skipped && !packing.canceled)
         FTK_TRY(pages_move(&packing, filled || packing.owes));
     note_update(&packing, filled);

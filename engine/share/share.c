@@ -35,8 +35,8 @@ admits_guests(const kiln_options *options)
 static ftk_status
 exclusive_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    const struct db_environment environment = {.shares = admits_guests(options),
-                                               .is_programs = true};
+    const struct db_environment environment = {
+        .aio_kind = FTK_AIO_LATER, .shares = admits_guests(options), .is_programs = true};
 
     return db_open(path, options, &environment, db_out);
 }
@@ -44,7 +44,8 @@ exclusive_open(const char *path, const kiln_options *options, kiln_db **db_out)
 ftk_status
 share_open_auxiliary(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    const struct db_environment environment = {.shares = admits_guests(options)};
+    const struct db_environment environment = {.aio_kind = FTK_AIO_LATER,
+                                               .shares = admits_guests(options)};
 
     return db_open(path, options, &environment, db_out);
 }

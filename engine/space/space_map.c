@@ -134,11 +134,15 @@ live_check(const struct space *space)
                 return FTK_FAIL(FTK_CORRUPT,
                                 "the space map of group %llu marks its own pages as free",
                                 (unsigned long long)group);
-    for (uint64_t page = space->pages_end; page < end; page++)
-        if (space__bit(space->live, page))
+    for (uint64_t page = space->pages_end; page < end; page = (page / 64 + 1) * 64) {
+        const uint64_t bits = space->live[page / 64] >> (page % 64);
+
+        if (bits != 0)
             return FTK_FAIL(FTK_CORRUPT,
                             "the space map marks page %llu as in use, past its end at %llu",
-                            (unsigned long long)page, (unsigned long long)space->pages_end);
+                            (unsigned long long)page + (unsigned)__builtin_ctzll(bits),
+                            (unsigned long long)space->pages_end);
+    }
     return FTK_OK;
 }
 

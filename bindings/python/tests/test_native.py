@@ -21,6 +21,7 @@ PROGRAM = r"""
 #include <internal/kiln_client_frontend.h>
 #include <internal/kiln_frontend.h>
 #include <internal/kiln_inference.h>
+#include <internal/kiln_shelf.h>
 #include <internal/kiln_sql_frontend.h>
 #include <kiln_cluster.h>
 #include <kiln_expiry.h>
