@@ -83,9 +83,10 @@ out:
     return rc;
 }
 
-/* The new file gets its first checkpoint. */
+/* The new file gets its first checkpoint.  With `keeps_storage` the cache, the space map and the
+ * checkpointer stay open, in the state that an open of that checkpoint gives them. */
 static ftk_status
-creation_begin(kiln_db *db, struct header *header)
+creation_begin(kiln_db *db, struct header *header, bool keeps_storage)
 {
     ftk_status rc;
 
@@ -108,7 +109,8 @@ creation_begin(kiln_db *db, struct header *header)
     if (db->filling != NULL)
         FTK_TRY(db->filling->replay(db->filling->context, db));
     FTK_TRY(checkpointer_run_here(db->checkpointer, true));
-    db_storage_close(db);
+    if (!keeps_storage)
+        db_storage_close(db);
     if (db->filling != NULL)
         rc = db->filling->end(db->filling->context, db);
 out:
@@ -149,7 +151,7 @@ db_make(kiln_db *db)
     FTK_TRY(creation_claim(db));
     FTK_TRY(creation_take_up(db));
     db->claimed = true;
-    FTK_TRY(creation_begin(db, &header));
+    FTK_TRY(creation_begin(db, &header, db->memory_disk != NULL && db->filling == NULL));
     /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
      * elsewhere, the directory that has the file. */
     FTK_TRY(db_names_sync(db));
@@ -218,7 +220,7 @@ db_create_data(kiln_db *db)
     FTK_TRY(log_place_make(db, &header));
     FTK_TRY(creation_claim(db));
     FTK_TRY(creation_take_up(db));
-    FTK_TRY(creation_begin(db, &header));
+    FTK_TRY(creation_begin(db, &header, false));
     rc = db_names_sync(db);
 out:
     return rc;

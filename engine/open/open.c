@@ -671,7 +671,9 @@ open_primary(kiln_db *db)
     FTK_TRY(guests_find(db));
     db->defers_writes = !upgrading && first_write_may_wait(db, &header, whole);
     FTK_TRY(header_secure(db, &header, whole));
-    FTK_TRY(db_storage_open(db, &header));
+    FTK_ASSERT(db->cache == NULL || (db->made && db->memory_disk != NULL));
+    if (db->cache == NULL) /* a new database in memory has kept the storage of its creation */
+        FTK_TRY(db_storage_open(db, &header));
     if (db->tenure != NULL)
         checkpointer_kernel_cache_use(db->checkpointer, true);
     if (!db->read_only)

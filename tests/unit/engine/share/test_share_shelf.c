@@ -108,7 +108,7 @@ a_lasting_reader_gets_its_keeper(void)
     INSIST(kiln_unshelve(db));
     for (unsigned i = 0; i <= BRIEF_READS + 1; i++)
         CHECK_EQ(load(db, 1), 1);
-    CHECK(process_threads() > 0);
+    AWAIT(process_threads() > 0);
     CHECK(!kiln_shelve(db));
     MUST(kiln_close(db));
 }
