@@ -7,8 +7,8 @@
  * 1. A shelved handle holds nothing but memory.  So it needs no rule in any other process.
  * 2. Unshelving takes the locks and marks of an open, in the same order, and reads the same notes.
  *    It skips only the space map and the log.
- * 3. The view is valid if the header is the one that it was built from, and no writer has opened the
- *    database since.  That is the rule of every brief view, and each transaction checks it again.
+ * 3. The view is valid if the header is the one that it was built from, and no writer has opened
+ *    the database since.  Each transaction checks the latter again, as in any brief view.
  * 4. An open also reports a missing or damaged file.  So the handle has a *stamp* of the inodes,
  *    sizes and times of its files, taken before a check of the log.  Another stamp refuses it.
  */

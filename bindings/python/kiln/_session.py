@@ -70,7 +70,7 @@ class Session:
         """load_sql() must have been called.  `state` is a kiln_sql_state to join."""
 
     def adopt(self, other: "Session", /) -> bool:
-        """In place of open(): take the kiln_sql and the statements of `other`, which is then closed.
+        """In place of open(): take the kiln_sql and the statements of `other`, which closes that.
 
         Returns False, and changes nothing, unless `other` is plain and idle.
         """

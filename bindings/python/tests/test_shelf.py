@@ -2,10 +2,13 @@
 """A connection that takes a shelved database behaves like a new one (kiln/_dbapi_local.py)."""
 import contextlib
 import gc
+import mmap
 import os
 import shutil
 import sqlite3
 import threading
+import time
+import traceback
 
 import kiln
 import kiln.dbapi
@@ -77,10 +80,12 @@ class Shelf(Case):
     def test_no_state_passes_to_the_next_connection(self):
         def state():
             with contextlib.closing(kiln.dbapi.connect("db")) as connection:
-                found = [connection.getlimit(sqlite3.SQLITE_LIMIT_COLUMN), connection.in_transaction]
+                found = [connection.getlimit(sqlite3.SQLITE_LIMIT_COLUMN),
+                         connection.in_transaction]
                 for text in ("SELECT f()", "SELECT 'a' < 'b' COLLATE c", "SELECT * FROM temp.u",
-                             "SELECT * FROM pragma_query_only", "SELECT * FROM pragma_database_list",
-                             "SELECT total_changes(), last_insert_rowid(), (SELECT count(*) FROM t)"):
+                             "SELECT * FROM pragma_query_only", "SELECT count(*) FROM t",
+                             "SELECT * FROM pragma_database_list",
+                             "SELECT total_changes(), last_insert_rowid()"):
                     try:
                         found.append(connection.execute(text).fetchall())
                     except sqlite3.Error as error:
@@ -96,7 +101,7 @@ class Shelf(Case):
                        lambda c: c.execute("PRAGMA query_only = ON"),
                        lambda c: c.execute("ATTACH ':memory:' AS more"),
                        lambda c: c.execute("BEGIN"),
-                       lambda c: c.executescript("CREATE TEMP TABLE u(a); INSERT INTO u VALUES (1)")):
+                       lambda c: c.executescript("CREATE TEMP TABLE u AS SELECT 1 AS a")):
             with contextlib.closing(kiln.dbapi.connect("db")) as connection:
                 change(connection)
             self.assertEqual(state(), fresh)
@@ -142,6 +147,27 @@ class Shelf(Case):
                 os._exit(1)
         self.assertEqual(os.waitpid(child, 0)[1], 0)
         self.assertEqual(visit("SELECT a FROM t"), [(1,), (2,)])
+
+    def test_readers_see_the_commits_of_a_process_that_visits(self):
+        last, committed = 60, memoryview(mmap.mmap(-1, 8)).cast("q")
+        if (child := os.fork()) == 0:
+            try:
+                for number in range(2, last + 1):
+                    visit(f"INSERT INTO t(a) VALUES ({number})", timeout=60)
+                    committed[0] = number
+                    time.sleep(self.random.random() / 50)
+                os._exit(0)
+            finally:
+                traceback.print_exc()
+                committed[0] = last
+                os._exit(1)
+        known = 0
+        while known < last:
+            known = committed[0]
+            ((count, highest),) = visit("SELECT count(*), max(a) FROM t", timeout=60)
+            self.assertEqual(count, highest)
+            self.assertGreaterEqual(highest, known)
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
 
     def test_threads_see_their_own_commits(self):
         failures = []

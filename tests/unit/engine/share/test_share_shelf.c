@@ -72,7 +72,7 @@ it_keeps_its_pages_and_stays_brief(void)
         kiln_db *db = shelved_begin(flags);
         const kiln_db *view = atomic_load(&db->guest->current)->db;
 
-        for (uint64_t key = 1; key <= 2 * BRIEF_READS; key++) {
+        for (uint64_t key = 1; key <= UINT64_C(2) * BRIEF_READS; key++) {
             INSIST(kiln_unshelve(db));
             CHECK_EQ(load(db, key * 15), 1);
             CHECK(atomic_load(&db->guest->current)->db == view);
@@ -192,6 +192,32 @@ a_reader_or_a_large_cache_prevents_it(void)
 }
 
 static void
+another_database_takes_its_pages(void)
+{
+    enum { LIMIT_BYTES = 4 << 20, MANY = 20 * KEYS };
+    kiln_db *db = shelved_begin(0), *other;
+    struct cache *cache = atomic_load(&db->guest->current)->db->cache;
+    struct cache_stats stats;
+
+    INSIST(kiln_unshelve(db));
+    for (uint64_t key = 1; key <= KEYS; key += 50)
+        CHECK_EQ(load(db, key), 1);
+    INSIST(kiln_shelve(db));
+    MUST(kiln_cache_limit(LIMIT_BYTES)); /* it lasts, so this case comes last */
+    path = test_path("other");
+    other = open_with(KILN_CREATE);
+    for (uint64_t number = 1; number <= 3; number++)
+        all_store(other, number, MANY);
+    MUST(kiln_close(other));
+    cache_stats(cache, &stats);
+    CHECK(stats.evictions > 0);
+    INSIST(kiln_unshelve(db));
+    for (uint64_t key = 1; key <= KEYS; key += 50)
+        CHECK_EQ(load(db, key), 1);
+    MUST(kiln_close(db));
+}
+
+static void
 a_shortage_leaves_it_ready_for_its_close(void)
 {
     static const enum ftk_fault kinds[] = {FTK_FAULT_DESCRIPTOR, FTK_FAULT_ALLOC};
@@ -224,4 +250,4 @@ TEST_MAIN("share_shelf", TEST(a_shelved_handle_holds_only_memory),
           TEST(so_does_another_database_at_its_path),
           TEST(a_log_that_was_lost_while_it_was_open_is_noticed),
           TEST(a_reader_or_a_large_cache_prevents_it),
-          TEST(a_shortage_leaves_it_ready_for_its_close))
+          TEST(a_shortage_leaves_it_ready_for_its_close), TEST(another_database_takes_its_pages))
