@@ -572,6 +572,8 @@ sql_definition_read(kiln_sql *sql, const char *text, enum sql_text_origin origin
 
     if (origin == SQL_TEXT_NEW || is_doubtful || reader.is_senseless)
         SQL_TRY(table_validate(sql, text, origin));
+    if (origin == SQL_TEXT_NEW && sql_node_has(tree->root, TREE_QUERY)) /* before an IN () */
+        SQL_TRY(sql_fail(sql, KILN_INVALID, "a definition cannot contain a query"));
     SQL_TRY(reader_status(sql, &reader));
     *definition_out = table;
     table = NULL;
