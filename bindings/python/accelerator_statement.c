@@ -354,6 +354,19 @@ run_trace(struct call *call, const struct statement *statement, const kiln_datum
     call_detach(call);
 }
 
+/* A statement keeps a copy of its parameters, which must not hold much memory after a close. */
+static bool
+has_large_value(const kiln_datum *values, size_t count)
+{
+    enum { KEPT_BYTES_MAX = 4096 };
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (values[i].type == KILN_TEXT || values[i].type == KILN_BYTES)
+            bytes += values[i].size;
+    return bytes > KEPT_BYTES_MAX;
+}
+
 /* The GIL is released.  A progress handler must also see the statements that are too short for the
  * library's callback. */
 static kiln_status
@@ -367,6 +380,8 @@ run_start(struct call *call, const struct statement *statement, const kiln_datum
     if (atomic_load_explicit(&call->session->has_progress, memory_order_relaxed) &&
         call_poll(call, START_STEPS))
         return CALL_CANCELED;
+    if (call->session->is_plain && has_large_value(values, count))
+        call->session->is_plain = false;
     return lib.kiln_sql_start(statement->compiled, values, (uint32_t)count);
 }
 

@@ -20,7 +20,13 @@ enum { CACHE_BYTES_MAX = 2 << 20 };
 static uint64_t
 stamp_take(const struct ftk_dir *dir)
 {
-    const uint64_t stamps[] = {ftk_name_stamp(dir, DATA_FILE), ftk_name_stamp(dir, "lock"),
+    struct ftk_identity home = {0};
+
+    (void)ftk_dir_identify(dir, ".", &home);
+    const uint64_t stamps[] = {home.device,
+                               home.inode,
+                               ftk_name_stamp(dir, DATA_FILE),
+                               ftk_name_stamp(dir, "lock"),
                                ftk_name_stamp(dir, LOG_DIR),
                                ftk_name_stamp(dir, LOG_DIR "/" RFL_LOCK_NAME)};
 

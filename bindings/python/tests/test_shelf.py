@@ -72,6 +72,21 @@ class Shelf(Case):
         os.rename("other", "db")
         self.assertEqual(visit("SELECT a FROM t"), [(7,)])
 
+    def test_files_in_another_directory_are_another_database(self):
+        visit("SELECT a FROM t")
+        os.mkdir("new")
+        for name in os.listdir("db"):
+            os.rename(f"db/{name}", f"new/{name}")
+        os.rename("db", "old")
+        os.rename("new", "db")
+        with contextlib.closing(kiln.dbapi.connect("db")):
+            self.assertEqual(visit("SELECT count(*) FROM sqlite_master", "old"), [(0,)])
+
+    def test_it_keeps_no_large_parameter(self):
+        with contextlib.closing(kiln.dbapi.connect("db")) as connection:
+            connection.execute("SELECT length(?)", [bytes(1 << 20)]).fetchall()
+        self.assertIsNone(self.shelved().handle)
+
     def test_it_writes(self):
         for number in range(2, 6):
             self.assertEqual(visit("SELECT max(a) FROM t"), [(number - 1,)])
