@@ -105,8 +105,6 @@ void sql_literal_append(sqlite3_str *text, struct sql_token name);
 /* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any
  * other. */
 bool sql_list_next(struct sql_token *at_inout, struct sql_span *item_out);
-/* Do they have the same tokens, apart from quotes, case, qualifiers and outer parentheses? */
-bool sql_spans_equal(struct sql_span a, struct sql_span b);
 
 /* ---- sql_hazards.c --------------------------------------------------------------------------- */
 

@@ -409,7 +409,7 @@ bool sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sq
 static inline bool
 sql_token_names_row(struct sql_token at)
 {
-    return at.text[0] != '\'' && (sql_token_names(at, "OLD") || sql_token_names(at, "NEW"));
+    return sql_token_names(at, "OLD") || sql_token_names(at, "NEW");
 }
 
 /* ---- sql_write.c, sql_conflicts.c ------------------------------------------------------------ */

@@ -10,9 +10,9 @@
  * 3. The view is valid if the header is the one that it was built from, and no writer has opened
  *    the database since.  Each transaction checks the latter again, as in any brief view.
  * 4. An open also reports a missing or damaged file, and callers know a database by its directory.
- *    So the handle has a *stamp* of that directory, and of the inodes, sizes and times of its files,
- *    taken before a check of the log.  Another stamp refuses it.  The stamp omits the contents of
- *    the log's segments: they hold no commit, and the first write opens them.
+ *    So the handle has a *stamp* of that directory, and of the inodes, sizes and times of its
+ *    files, taken before a check of the log.  Another stamp refuses it.  The stamp omits the
+ *    contents of the log's segments: they hold no commit, and the first write opens them.
  */
 #ifndef ENGINE_GUEST_SHELF_H
 #define ENGINE_GUEST_SHELF_H

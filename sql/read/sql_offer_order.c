@@ -52,7 +52,7 @@ takes_first_groups(const struct sql_offer *offer, int column)
         const struct sql_node *order = sql_node_child(query, TREE_ORDER);
 
         if (sql_node_child(query, TREE_LIMIT) == NULL ||
-            (order != NULL && !sql_spans_equal(order->first->first->span, group->first->span)))
+            (order != NULL && !sql_values_alike(order->first->first, group->first)))
             return false;
     }
     return sql_node_has(offer->tree->root, TREE_GROUP);

@@ -9,10 +9,10 @@
  *   column reads a subquery with the first row in that order.
  * - An ORDER BY with a LIMIT gets those of sql_first_rows.c.
  */
-#include "sql/syntax/sql_edits.h"
-#include "sql/rewrite/sql_first_rows.h"
 #include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_sources.h"
+#include "sql/rewrite/sql_first_rows.h"
+#include "sql/syntax/sql_edits.h"
 
 enum { EQUAL_COLUMNS_MAX = 32, JOINED_TABLES_MIN = 3 };
 
@@ -124,7 +124,7 @@ minimum_find(kiln_sql *sql, const struct sql_node *results)
         }
         if (!sql_node_calls(at->parent, minimum) ||
             at->span.text != (at->qualifier.size > 0 ? at->qualifier : at->name).text ||
-            (found != NULL && !sql_spans_equal(found->span, at->span)))
+            (found != NULL && !sql_values_alike(found, at)))
             return NULL;
         found = at;
     }

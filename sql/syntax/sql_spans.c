@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/syntax/sql_spans.c -- copies and compares parts of a text. */
+/* sql/syntax/sql_spans.c -- copies parts of a text, and compares expressions. */
 #include "sql/sql_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 void
 sql_span_append(sqlite3_str *text, struct sql_span span)
@@ -41,19 +42,6 @@ sql_list_next(struct sql_token *at_inout, struct sql_span *item_out)
     return true;
 }
 
-static struct sql_span
-parentheses_strip(struct sql_span span)
-{
-    for (;;) {
-        struct sql_token at = sql_token_at(span.text);
-        struct sql_span inner;
-        if (at.text[0] != '(' || !sql_list_next(&at, &inner) || at.text[0] != ')' ||
-            sql_token_after(at).text < span.end)
-            return span;
-        span = inner;
-    }
-}
-
 static struct sql_token
 qualifier_skip(struct sql_token at)
 {
@@ -73,12 +61,11 @@ tokens_equal(struct sql_token a, struct sql_token b)
     return a.size == b.size && memcmp(a.text, b.text, a.size) == 0;
 }
 
-bool
-sql_spans_equal(struct sql_span a, struct sql_span b)
+static bool
+spans_equal(struct sql_span a, struct sql_span b)
 {
-    a = parentheses_strip(a);
-    b = parentheses_strip(b);
     struct sql_token left = sql_token_at(a.text), right = sql_token_at(b.text);
+
     while (left.text < a.end && right.text < b.end) {
         left = qualifier_skip(left);
         right = qualifier_skip(right);
@@ -88,4 +75,39 @@ sql_spans_equal(struct sql_span a, struct sql_span b)
         right = sql_token_after(right);
     }
     return left.text >= a.end && right.text >= b.end;
+}
+
+bool
+sql_values_alike(const struct sql_node *a, const struct sql_node *b)
+{
+    a = sql_node_bare(a);
+    b = sql_node_bare(b);
+    if (a->kind != b->kind || a->op != b->op || a->negated != b->negated)
+        return false;
+    switch (a->kind) {
+    case TREE_COLUMN: return sql_tokens_name_alike(a->name, b->name);
+    case TREE_ISNULL: return sql_values_alike(a->first, b->first);
+    case TREE_CALL:
+    case TREE_COLLATE:
+    case TREE_PREFIX:
+    case TREE_INFIX:
+    case TREE_PATTERN:
+        if (!tokens_equal(a->name, b->name) || a->is_distinct != b->is_distinct)
+            return false;
+        break;
+    case TREE_ROW:
+    case TREE_COMPARE:
+    case TREE_BETWEEN:
+    case TREE_IN:
+    case TREE_NOT:
+    case TREE_AND:
+    case TREE_OR: break;
+    default: return spans_equal(a->span, b->span);
+    }
+    if (a->count != b->count)
+        return false;
+    for (a = a->first, b = b->first; a != NULL; a = a->next, b = b->next)
+        if (!sql_values_alike(a, b))
+            return false;
+    return true;
 }

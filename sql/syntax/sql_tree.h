@@ -244,6 +244,9 @@ int sql_conflict_of(struct sql_token token);
 bool sql_node_orders(const struct sql_node *node);
 /* Is it a call of one of these functions?  The list ends with NULL. */
 bool sql_node_calls(const struct sql_node *node, const char *const *names);
+/* Are they one expression, apart from quotes, case, qualifiers, parentheses and the spelling of
+ * operators?  It is in sql_spans.c. */
+bool sql_values_alike(const struct sql_node *a, const struct sql_node *b);
 /* Does it call a window function or a common aggregate, outside its subqueries? */
 bool sql_node_aggregates(const struct sql_node *top);
 /* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */

@@ -133,6 +133,30 @@ part_collation(const struct sql_unique *unique, uint32_t part)
 }
 
 static bool
+is_key_name(const struct sql_node *value)
+{
+    return value->kind == TREE_COLUMN || value->kind == TREE_STRING;
+}
+
+/* Compares a part of an index's definition with that of a conflict target. */
+static bool
+is_written_as(struct sql_span text, const struct sql_node *value, bool is_key)
+{
+    struct sql_tree *tree;
+
+    if (sql_tree_parse_value(text, &tree) != KILN_OK)
+        return false;
+    const struct sql_node *written = tree->is_whole ? sql_node_bare(tree->root->first) : NULL;
+    bool is_alike = written != NULL && sql_values_alike(written, value);
+
+    value = sql_node_bare(value);
+    if (written != NULL && is_key && is_key_name(written) && is_key_name(value))
+        is_alike = sql_tokens_name_alike(written->name, value->name);
+    sql_tree_release(tree);
+    return is_alike;
+}
+
+static bool
 key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
             const struct sql_node *value)
 {
@@ -142,9 +166,9 @@ key_matches(const struct sql_table *table, const struct sql_unique *unique, uint
         value = value->first;
     }
     if (unique->written.count > 0)
-        return sql_spans_equal(unique->written.keys[part], value->span);
+        return is_written_as(unique->written.keys[part], value, true);
     value = sql_node_bare(value);
-    return (value->kind == TREE_COLUMN || value->kind == TREE_STRING) &&
+    return is_key_name(value) &&
            sql_token_names(value->name, table->columns[unique->columns[part]].name);
 }
 
@@ -165,7 +189,7 @@ sql_unique_matches(const struct sql_table *table, const struct sql_unique *uniqu
     if (condition.text == NULL)
         return true;
     return where != NULL && where->kind == TREE_WHERE &&
-           sql_spans_equal(condition, where->first->span);
+           is_written_as(condition, where->first, false);
 }
 
 static bool
