@@ -56,7 +56,7 @@ query_make(const struct partition_schema *schema, const struct partition_contain
         const struct sql_node *given = sql_item_constraint(item, CONSTRAINT_DEFAULT);
 
         if (query == NULL && given != NULL && sql_token_names(item->name, name))
-            query = sqlite3_mprintf("SELECT (%.*s)", (int)given->name.size, given->name.text);
+            query = sqlite3_mprintf("SELECT %.*s", (int)given->name.size, given->name.text);
     }
 out:
     sql_tree_release(tree);

@@ -303,9 +303,10 @@ container_follow(struct listing *listing, kiln_container container)
         return KILN_OK;
     SQL_TRY(sql_grow(sql, (void *)&listing->tables, sizeof(void *), listing->count,
                      &listing->capacity));
-    SQL_TRY(table_new(sql, container,
-                      sqlite3_mprintf(sql_name_is_reserved(sql, name) ? "%s:%u" : "%s", name, container),
-                      &listing->tables[listing->count]));
+    SQL_TRY(table_new(
+        sql, container,
+        sqlite3_mprintf(sql_name_is_reserved(sql, name) ? "%s:%u" : "%s", name, container),
+        &listing->tables[listing->count]));
     listing->count++;
 out:
     return rc;

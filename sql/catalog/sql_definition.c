@@ -150,6 +150,13 @@ column_add(struct reader *reader, const struct sql_node *item)
 
 /* ---- keys ------------------------------------------------------------------------------------ */
 
+static bool
+is_built_in(const char *collation)
+{
+    return collation == NULL || sqlite3_stricmp(collation, "NOCASE") == 0 ||
+           sqlite3_stricmp(collation, "BINARY") == 0;
+}
+
 /* The part that a KEY gives, except for its column.  Returns the name of that; NULL: it has an
  * expression. */
 static const char *
@@ -160,6 +167,7 @@ part_read(struct reader *reader, const struct sql_node *key, struct sql_key_part
     *part_out = (struct sql_key_part){EXPRESSION, (key->op & TREE_DESCENDING) != 0, NULL};
     if (value->kind == TREE_COLLATE)
         part_out->collation = name_of(reader, value->name);
+    reader->is_doubtful |= !is_built_in(part_out->collation);
     while (value->kind == TREE_COLLATE || value->kind == TREE_PARENS)
         value = value->first;
     if (value->kind != TREE_COLUMN && value->kind != TREE_STRING)
@@ -417,7 +425,10 @@ column_amend(struct reader *reader, const struct sql_node *constraint,
         column->null_action = (int)constraint->number;
         break;
     case CONSTRAINT_DEFAULT: column->default_text = text_of(reader, constraint->name); break;
-    case CONSTRAINT_COLLATE: column->collation = name_of(reader, constraint->name); break;
+    case CONSTRAINT_COLLATE:
+        column->collation = name_of(reader, constraint->name);
+        reader->is_doubtful |= !is_built_in(column->collation);
+        break;
     case CONSTRAINT_VIRTUAL:
     case CONSTRAINT_STORED:
         column->expression = text_of(reader, constraint->name);
@@ -593,13 +604,6 @@ sql_definition_free(struct sql_definition *definition)
 
 /* ---- indexes --------------------------------------------------------------------------------- */
 
-static bool
-is_built_in(const char *collation)
-{
-    return collation == NULL || sqlite3_stricmp(collation, "NOCASE") == 0 ||
-           sqlite3_stricmp(collation, "BINARY") == 0;
-}
-
 /* SQLite would refuse the statement only for a reason that a shadow must report. */
 static bool
 index_head_is_doubtful(const struct sql_table *table, const struct sql_ddl_head *head,
@@ -643,7 +647,7 @@ index_read(struct reader *reader, const struct sql_table *table)
         const bool is_name = value->kind == TREE_COLUMN && value->qualifier.size == 0;
 
         part->column = column >= 0 ? column : EXPRESSION;
-        reader->is_doubtful |= column < 0 || !is_name || !is_built_in(part->collation);
+        reader->is_doubtful |= column < 0 || !is_name;
         reader->is_doubtful |= (at->op & ~TREE_DESCENDING) != 0;
     }
     text_set(reader, key->unique ? "CREATE UNIQUE INDEX " : "CREATE INDEX ",

@@ -8,8 +8,8 @@
 #ifndef SQL_DEFINITION_H
 #define SQL_DEFINITION_H
 
-#include "sql/syntax/sql_tree.h"
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 #define SQL_PARTITION_KEY "partition_key" /* the name of a constraint */
 

@@ -55,8 +55,9 @@ sql_remote_fetch(const struct sql_table *table, const struct sql_filter *filter,
 kiln_status
 sql_remote_fetch_all(const struct sql_table *table)
 {
-    return table->sql->remote != NULL ? sql_remote_fetch(table, &(struct sql_filter){0}, SQL_NEED_ROWS)
-                                      : KILN_OK;
+    return table->sql->remote != NULL
+               ? sql_remote_fetch(table, &(struct sql_filter){0}, SQL_NEED_ROWS)
+               : KILN_OK;
 }
 
 /* The remote may have another version of a collation, so such an order gets no limit. */

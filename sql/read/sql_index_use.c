@@ -4,9 +4,9 @@
 
 #include <stdlib.h>
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_origin.h"
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 #define HINT_PREFIX "kiln$key_"
 

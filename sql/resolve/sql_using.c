@@ -2,8 +2,8 @@
 /* sql/resolve/sql_using.c -- see sql/resolve/sql_using.h. */
 #include "sql/resolve/sql_using.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_widened.h"
+#include "sql/syntax/sql_edits.h"
 
 #define ALIAS_FORMAT "kiln$from%u" /* for a subquery without a name */
 

@@ -2,9 +2,9 @@
 /* sql/resolve/sql_varying.c -- see sql/resolve/sql_varying.h. */
 #include "sql/resolve/sql_varying.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_origin.h"
+#include "sql/syntax/sql_edits.h"
 
 #define COMPARING                                                                                  \
     (TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) | TREE_BIT(TREE_PATTERN))

@@ -2,10 +2,10 @@
 /* sql/resolve/sql_widened.c -- see sql/resolve/sql_widened.h. */
 #include "sql/resolve/sql_widened.h"
 
-#include "sql/syntax/sql_edits.h"
+#include "sql/read/sql_forms.h"
 #include "sql/resolve/sql_using.h"
 #include "sql/resolve/sql_varying.h"
-#include "sql/read/sql_forms.h"
+#include "sql/syntax/sql_edits.h"
 
 #define COMPARING                                                                                  \
     (TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) | TREE_BIT(TREE_CASE) |   \

@@ -20,10 +20,10 @@
  * A program's own connection compiles its statements without kiln.  Only its copies of the stored
  * views are corrected, so that they keep their meaning.
  */
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_using.h"
 #include "sql/resolve/sql_widened.h"
 #include "sql/sql_assert.h"
+#include "sql/syntax/sql_edits.h"
 
 struct corrector {
     kiln_sql *sql;

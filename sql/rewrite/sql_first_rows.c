@@ -20,9 +20,9 @@
  */
 #include "sql/rewrite/sql_first_rows.h"
 
-#include "sql/resolve/sql_functions.h"
 #include "sql/catalog/sql_null_tests.h"
 #include "sql/read/sql_seek.h"
+#include "sql/resolve/sql_functions.h"
 
 enum { TESTED_COLUMNS_MAX = 63, BOUNDED_ROWS_MAX = 1 << 20 };
 

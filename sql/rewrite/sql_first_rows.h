@@ -3,8 +3,8 @@
 #ifndef SQL_FIRST_ROWS_H
 #define SQL_FIRST_ROWS_H
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_sources.h"
+#include "sql/syntax/sql_edits.h"
 
 /* Gives each query that needs it a bound.  *text_out is NULL if nothing changes. */
 kiln_status sql_first_rows_bound(kiln_sql *sql, const char *text, char **text_out);

@@ -2,12 +2,12 @@
 /* sql/rewrite/sql_flatten.c -- see sql/rewrite/sql_flatten.h. */
 #include "sql/rewrite/sql_flatten.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/read/sql_index_use.h"
+#include "sql/resolve/sql_sources.h"
 #include "sql/rewrite/sql_merge.h"
 #include "sql/rewrite/sql_quotes.h"
-#include "sql/resolve/sql_sources.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 enum { ROUNDS_MAX = 12 }; /* each parses the text again */
 

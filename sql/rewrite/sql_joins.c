@@ -2,8 +2,8 @@
 /* sql/rewrite/sql_joins.c -- see sql/rewrite/sql_joins.h. */
 #include "sql/rewrite/sql_joins.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_sources.h"
+#include "sql/syntax/sql_edits.h"
 
 enum { JOINED_MAX = 64 }; /* as in SQLite */
 enum { FEW_ROWS = 1000 };

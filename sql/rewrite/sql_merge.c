@@ -8,9 +8,9 @@
  */
 #include "sql/rewrite/sql_merge.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_origin.h"
+#include "sql/syntax/sql_edits.h"
 
 /* The parents of a query whose results are not compared as they are. */
 #define NAMING_KINDS                                                                               \

@@ -17,10 +17,10 @@
 
 #include <math.h>
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_sources.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 enum { DEPTH_MAX = 32 };
 enum { IS_TRUE = 1000, IS_FALSE, NOT_IN, BETWEEN }; /* in addition to sql_condition.relation */

@@ -2,9 +2,9 @@
 /* sql/rewrite/sql_quotes.c -- see sql/rewrite/sql_quotes.h. */
 #include "sql/rewrite/sql_quotes.h"
 
-#include "sql/syntax/sql_edits.h"
-#include "sql/resolve/sql_origin.h"
 #include "sql/catalog/sql_rows.h"
+#include "sql/resolve/sql_origin.h"
+#include "sql/syntax/sql_edits.h"
 
 /* Write a quoted token with other quotes.  The blanks keep it from merging with a neighbour. */
 static char *

@@ -56,6 +56,29 @@ is_limited_join(const struct sql_node *update)
     return update->last->kind == TREE_LIMIT || update->last->kind == TREE_ORDER;
 }
 
+static bool
+is_in_aggregate(const struct sql_node *value)
+{
+    while (value->kind != TREE_SET && !sql_node_aggregates(value))
+        value = value->parent;
+    SQL_EACH_CHILD (child, value)
+        if (sql_node_aggregates(child))
+            return false;
+    return value->kind == TREE_CALL;
+}
+
+/* Does it have an aggregate, and a column outside of those? */
+static bool
+has_bare_column(const struct sql_node *set)
+{
+    if (!sql_node_aggregates(set))
+        return false;
+    SQL_EACH_NODE (column, set, TREE_BIT(TREE_COLUMN))
+        if (!is_in_aggregate(column))
+            return true;
+    return false;
+}
+
 /* Does a trigger of SQLite's own run this UPDATE?  sql_write_may_aggregate could not tell. */
 static bool
 is_aggregating_step(const struct sql_node *update)
@@ -63,7 +86,7 @@ is_aggregating_step(const struct sql_node *update)
     return update->kind == TREE_UPDATE && update->parent->kind == TREE_OTHER &&
            sql_token_defines(sql_token_at(update->parent->span.text)) &&
            sql_node_child(update, TREE_FROM) != NULL &&
-           sql_node_aggregates(sql_node_child(update, TREE_SET));
+           has_bare_column(sql_node_child(update, TREE_SET));
 }
 
 static kiln_status
@@ -86,8 +109,8 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
                         "select the keys in a subquery");
     if (is_aggregating_step(source->node->parent))
         return sql_fail(sql, KILN_UNSUPPORTED,
-                        "a temporary trigger cannot have an aggregate in the SET of an UPDATE "
-                        "with FROM; write it in a subquery");
+                        "a temporary trigger cannot have a column beside an aggregate in the SET "
+                        "of an UPDATE with FROM; write the aggregate in a subquery");
     if (source->schema.size == 0 && sql_has_attached(sql) && !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));

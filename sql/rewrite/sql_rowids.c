@@ -2,8 +2,8 @@
 /* sql/rewrite/sql_rowids.c -- see sql/rewrite/sql_rowids.h. */
 #include "sql/rewrite/sql_rowids.h"
 
-#include "sql/syntax/sql_edits.h"
 #include "sql/resolve/sql_origin.h"
+#include "sql/syntax/sql_edits.h"
 
 #define SOURCE_ALIAS "kiln$source%u"
 

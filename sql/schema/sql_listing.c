@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/schema/sql_listing.c -- the module of the tables that list the schema. */
-#include "sql/resolve/sql_running.h"
 #include "sql/catalog/sql_rows.h"
+#include "sql/resolve/sql_running.h"
 #include "sql/schema/sql_statistics.h"
 
 enum { USED_BITS = 8 }; /* of idxNum; the arguments follow */

@@ -48,10 +48,12 @@ is_whole_item(const struct sql_node *constraint)
 static kiln_status
 misplaced(kiln_sql *sql, enum clause clause)
 {
+    const char *name = clause < NONE ? names[clause] : "";
+
     return sql_fail(sql, KILN_INVALID,
                     "CONSTRAINT %s applies to a whole table: write it after the columns and "
                     "a comma, or use ALTER TABLE ADD CONSTRAINT %s",
-                    names[clause], names[clause]);
+                    name, name);
 }
 
 kiln_status

@@ -4,7 +4,6 @@
 
 #include <stdlib.h>
 
-
 /* The lexer ends a word at a point, and at the sign of an exponent. */
 static const char *
 number_end(const char *at)

@@ -776,7 +776,8 @@ slice_rewrite(struct sql_table *table, int added, enum sql_rewrite kind, struct 
     if (rc != KILN_OK)
         return rc;
     struct sql_column *column = added >= 0 ? &table->columns[added] : NULL;
-    const bool may_fill = kind == SQL_REWRITE_NEW_FIELD && default_is_uniform(table, column);
+    const bool may_fill =
+        kind == SQL_REWRITE_NEW_FIELD && column != NULL && default_is_uniform(table, column);
 
     row.rules = table->rules;
     SQL_TRY(sql_row_enter(&row));

@@ -467,7 +467,8 @@ class SameData(Targets):
                     client.transact(batch)
                 if "(" not in column.partition("CHECK")[0]:
                     Path(f"{name}.csv").write_text("n\n8\n")
-                    command("record", "load", target, name, f"{name}.csv")
+                    load = command("record", "load", target, name, f"{name}.csv")
+                    self.assertTrue(load.returncode == 0 or name == "none", load.stderr)
                 rows = list(client.sql(f"SELECT k, n FROM {name} ORDER BY n"))
                 for key, n in rows:  # the key leads to the row's partition
                     found = client.sql(f"SELECT n FROM {name} WHERE k = ?", [key])
