@@ -56,6 +56,7 @@ is_limited_join(const struct sql_node *update)
     return update->last->kind == TREE_LIMIT || update->last->kind == TREE_ORDER;
 }
 
+/* Is this part of a SET inside the arguments of an aggregate? */
 static bool
 is_in_aggregate(const struct sql_node *value)
 {
