@@ -154,18 +154,22 @@ verify(kiln_db *db, const char *name, uint32_t count, size_t size, uint32_t step
     }
 }
 
-/* 36 MiB of large values pass through a cache of 8 MiB, intact and without staying resident. */
+/*
+ * 108 MiB of large values pass through a cache of 8 MiB, intact and without staying resident.
+ * With locked memory, all stacks and all that the allocator has mapped are resident too.  That is
+ * 12 to 16 MiB, depending on how the threads overlap.
+ */
 static void
 churn(void)
 {
     kiln_db *db = db_open("db", 8 * MIB);
     uint64_t before = status_of("RssAnon:");
 
-    fill(db, "large", 3000, LARGE);
+    fill(db, "large", 9000, LARGE);
     fill(db, "small", 8000, SMALL);
-    verify(db, "large", 3000, LARGE, 3);
+    verify(db, "large", 9000, LARGE, 9);
     verify(db, "small", 8000, SMALL, 7);
-    MUST(status_of("RssAnon:") < before + 24 * MIB);
+    MUST(status_of("RssAnon:") < before + 48 * MIB);
     MUST_DO(kiln_close(db));
 }
 
