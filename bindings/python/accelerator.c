@@ -3,7 +3,7 @@
 #include "accelerator.h"
 
 /* Increase it, here and in kiln/_accelerate.py, when either side needs a change in the other. */
-#define INTERFACE_VERSION 8
+#define INTERFACE_VERSION 9
 
 #define NAME_TEXT(name) #name,
 #define FUNCTION_ENTRY(name) {#name, offsetof(struct library, name)},
@@ -39,6 +39,43 @@ arguments_check(const char *name, Py_ssize_t count, Py_ssize_t count_min, Py_ssi
                  count < count_min ? "at least" : "at most",
                  count < count_min ? count_min : count_max, count);
     return false;
+}
+
+static bool
+keyword_sort(const struct signature *signature, PyObject *name, PyObject *value, PyObject **values)
+{
+    for (size_t i = 0; signature->names[i] != NULL; i++) {
+        if (values[i] == NULL && PyUnicode_CompareWithASCIIString(name, signature->names[i]) == 0) {
+            values[i] = value;
+            return true;
+        }
+    }
+    PyErr_Format(PyExc_TypeError, "%s() got an unexpected or repeated argument %R",
+                 signature->method, name);
+    return false;
+}
+
+bool
+arguments_sort(const struct signature *signature, PyObject *const *args, Py_ssize_t count,
+               PyObject *keywords, PyObject *values_out[3])
+{
+    const Py_ssize_t named = keywords != NULL ? PyTuple_Size(keywords) : 0;
+
+    if (!arguments_check(signature->method, count, 0, signature->positional))
+        return false;
+    for (Py_ssize_t i = 0; i < 3; i++)
+        values_out[i] = i < count ? args[i] : NULL;
+    for (Py_ssize_t i = 0; i < named; i++)
+        if (!keyword_sort(signature, PyTuple_GetItem(keywords, i), args[count + i], values_out))
+            return false;
+    for (Py_ssize_t i = 0; signature->names[i + signature->optional] != NULL; i++) {
+        if (values_out[i] == NULL) {
+            PyErr_Format(PyExc_TypeError, "%s() needs the argument '%s'", signature->method,
+                         signature->names[i]);
+            return false;
+        }
+    }
+    return true;
 }
 
 bool
@@ -170,6 +207,8 @@ accelerator_exec(PyObject *module)
 {
     static const char *const texts[] = {NAMES(NAME_TEXT)};
     static PyType_Spec *const specs[TYPE_COUNT] = {[TYPE_TXN_FIELDS] = &txn_fields_spec,
+                                                   [TYPE_TRANSACTION] = &transaction_spec,
+                                                   [TYPE_COLLECTION] = &collection_spec,
                                                    [TYPE_PLACE] = &place_spec,
                                                    [TYPE_SESSION] = &session_spec,
                                                    [TYPE_QUERY] = &query_spec,
@@ -177,9 +216,10 @@ accelerator_exec(PyObject *module)
                                                    [TYPE_EXPORT] = &export_spec,
                                                    [TYPE_ITEMS] = &items_spec};
     static PyMethodDef *const functions[] = {
-        key_functions,       value_functions,     client_functions,    remote_functions,
-        session_functions,   finalizer_functions, encode_functions,    decode_functions,
-        container_functions, range_functions,     connection_functions};
+        place_functions,     batch_functions,  transaction_functions, value_functions,
+        client_functions,    remote_functions, session_functions,     finalizer_functions,
+        encode_functions,    decode_functions, container_functions,   range_functions,
+        connection_functions};
     struct state *state = PyModule_GetState(module);
 
     for (size_t i = 0; i < NAME_COUNT; i++) {

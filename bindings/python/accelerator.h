@@ -47,6 +47,8 @@
     X(kiln_record_append) X(kiln_record_items_marked) X(kiln_record_version) X(kiln_record_get) \
     X(kiln_record_add) X(kiln_record_upsert) X(kiln_record_update_if) X(kiln_record_cursor_next) \
     X(kiln_record_cursor_prev) X(kiln_value_append) X(kiln_compare_swap) X(kiln_range_split) \
+    X(kiln_put_many) X(kiln_get_many_into) X(kiln_delete_many) X(kiln_delete_blind) \
+    X(kiln_cursor_open) X(kiln_cursor_close) \
     X(kiln_cursor_bounds) X(kiln_cursor_next_many) X(kiln_cursor_prev_many) \
     X(kiln_index_cursor_open_range) X(kiln_index_cursor_next_many) X(kiln_index_cursor_close)
 #define CLIENT_FUNCTIONS(X) \
@@ -74,7 +76,7 @@
 #define NAMES(X) \
     X(refuse) X(tidy) X(end_leases) X(transactions) X(closing) X(pointer) X(RLock) X(_txn) \
     X(_number) X(_dictionary) X(container) X(known) X(names) X(id) X(version) \
-    X(_handle) X(_coll) X(_get_failed) \
+    X(_handle) X(_get_failed) X(pause) X(_exit_writer) \
     X(_has) X(_arrive) X(get_ident) X(_error) X(_poll) X(_before_write) X(_arguments) \
     X(_current) X(_note) X(_autocommit) X(_execute_remote) X(_execute_many_remote) \
     X(_control_remote) X(_run_script) X(row_factory) X(text_factory) X(cursor) X(execute) X(executemany) \
@@ -87,7 +89,7 @@
 /* What the package supplies from Python: see kiln/_dictionary.py and kiln/_dbapi_cursor.py. */
 #define IMPORTS(X) \
     X(check) X(as_name) X(as_bytes) X(as_datetime) X(microseconds) X(signed) X(unsigned) \
-    X(c_void_p) X(datetime) X(TooBigError) X(Group) X(Record) \
+    X(c_void_p) X(datetime) X(TooBigError) X(Group) X(Record) X(Collection) \
     X(ProgrammingError) X(OperationalError) X(PrepareProtocol) X(Mapping) X(Row) \
     X(SqliteRow) X(adapt) X(adapters) X(converters) X(describe) X(float_text) X(stand_in) \
     X(RemoteSession) X(prepare_cached) X(getsignal) X(default_int_handler)
@@ -105,6 +107,8 @@ enum import { IMPORTS(IMPORT_INDEX) IMPORT_COUNT };
 
 enum type {
     TYPE_TXN_FIELDS,
+    TYPE_TRANSACTION,
+    TYPE_COLLECTION,
     TYPE_PLACE,
     TYPE_ITEMS,
     TYPE_SESSION,
@@ -190,6 +194,16 @@ bool pointer_read(PyObject *object, void *pointer_out);
 bool arguments_check(const char *name, Py_ssize_t count, Py_ssize_t count_min,
                      Py_ssize_t count_max);
 
+/* The parameters of a method.  The last `optional` ones may be omitted. */
+struct signature {
+    const char *method, *names[4]; /* NULL ends the names */
+    Py_ssize_t positional, optional;
+};
+
+/* Sort the arguments of a METH_FASTCALL | METH_KEYWORDS call.  An omitted one is NULL. */
+bool arguments_sort(const struct signature *signature, PyObject *const *args, Py_ssize_t count,
+                    PyObject *keywords, PyObject *values_out[3]);
+
 /* `format` has one %U, for the name of the object's type.  Returns false. */
 bool type_error_raise(const char *format, PyObject *object);
 
@@ -207,9 +221,11 @@ void exception_raise(PyObject *exception);
 /* ---- the other files ------------------------------------------------------------------------- */
 
 extern PyType_Spec txn_fields_spec, place_spec, session_spec, query_spec, cursor_spec, export_spec;
-extern PyMethodDef key_functions[], value_functions[], session_functions[], connection_functions[];
-extern PyType_Spec items_spec;
+extern PyMethodDef place_functions[], value_functions[], session_functions[],
+    connection_functions[];
+extern PyType_Spec items_spec, transaction_spec, collection_spec;
+extern PyMethodDef transaction_functions[];
 extern PyMethodDef encode_functions[], decode_functions[], container_functions[], range_functions[];
-extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[];
+extern PyMethodDef client_functions[], remote_functions[], finalizer_functions[], batch_functions[];
 
 #endif

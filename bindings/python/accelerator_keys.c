@@ -1,70 +1,71 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A collection's operations on a single key, and its cursors.
+ * CollectionFields, the base class of Collection: its operations on a single key.
  *
- * A status other than KILN_OK goes to a method of the collection or the cursor, the "handler".
+ * If a get, a delete or a test does not return KILN_OK, a method of the collection gives the result.
  */
 #include "accelerator_txn.h"
 
-enum operation { PUT, APPEND, SWAP, GET, DELETE, FIND, MOVE };
-
-/* As in kiln/_collections.py.  The odd ones move towards smaller keys. */
-enum move { FIRST, LAST, NEXT, PREV, SEEK, SEEK_BEFORE, MOVE_COUNT };
-
-static const enum name handlers[] = {
-    [GET] = NAME__get_failed, [DELETE] = NAME__has, [FIND] = NAME__has, [MOVE] = NAME__arrive};
-
-/* A method finds the module's state through this attribute, so it cannot be part of that state. */
-static PyObject *child_name;
-
-/* CursorFields, the base class of a cursor's handle. */
-struct place {
-    PyObject base;
-    PyObject *handle;
-    struct pointer pointer;
-    PyObject *key; /* the one that the last move has returned; None at an end */
-    char is_reverse;
-};
+enum operation { PUT, APPEND, SWAP, DELETE, GET, FIND };
 
 struct call {
-    const struct state *state;
     enum operation operation;
-    enum move move;
-    PyObject *collection; /* borrowed; for MOVE it is the place */
-    PyObject *key;
-    PyObject *value, *expected; /* bytes; or None for SWAP; or NULL */
-    uint32_t flags;             /* of PUT */
-    kiln_txn *txn;
+    PyObject *key, *value, *expected; /* NULL if the operation has none; SWAP allows None */
+    uint32_t flags;                   /* of PUT */
 };
 
-static PyObject *
-call_handler(const struct call *call, kiln_status status)
+bool
+guard_enter_collection(struct guard *guard, const struct state *state, PyObject *object,
+                       bool writes)
 {
-    PyObject *name = call->state->names[handlers[call->operation]];
-    PyObject *number = PyLong_FromLong(status);
+    const struct collection *collection = (struct collection *)object;
+
+    if (PyObject_TypeCheck(object, (PyTypeObject *)state->types[TYPE_COLLECTION]))
+        return guard_enter(guard, state, Py_NewRef(collection->handle), writes);
+    (void)type_error_raise("expected a Collection, not %U", object);
+    return guard_enter(guard, state, NULL, writes);
+}
+
+PyObject *
+bytes_take(const struct state *state, PyObject *data)
+{
+    if (PyBytes_CheckExact(data))
+        return Py_NewRef(data);
+    return PyObject_CallFunctionObjArgs(state->imports[IMPORT_as_bytes], data, NULL);
+}
+
+/* ---- a call ---------------------------------------------------------------------------------- */
+
+static PyObject *
+call_fail(struct collection *self, const struct call *call, kiln_status status)
+{
+    PyObject *number, *result;
+
+    if (call->operation < DELETE)
+        return status_check(self->state, status) ? NONE : NULL;
+    number = PyLong_FromLong(status);
     if (number == NULL)
         return NULL;
-    PyObject *key = call->operation == GET ? call->key : NULL;
-    PyObject *result = PyObject_CallMethodObjArgs(call->collection, name, number, key, NULL);
+    if (call->operation == GET)
+        result = CALL_METHOD(self->state, self, _get_failed, number, call->key, NULL);
+    else
+        result = CALL_METHOD(self->state, self, _has, number, NULL);
     Py_DECREF(number);
     return result;
 }
 
 /* Any operation may block on I/O, so each one releases the GIL. */
 static PyObject *
-call_engine(const struct call *call)
+call_engine(struct collection *self, kiln_txn *txn, const struct call *call)
 {
-    kiln_txn *txn = call->txn;
+    const kiln_coll coll = self->coll;
     kiln_slice key, value, expected;
     kiln_status status;
     uint64_t size = 0;
-    uint32_t coll;
 
     assert(txn != NULL);
-    if (!attribute_read(call->state, call->collection, NAME__coll, &coll) ||
-        !slice_read(call->key, &key))
-        return NULL;
-    if (!slice_read(call->value, &value) || !slice_read(call->expected, &expected))
+    if (!slice_read(call->key, &key) || !slice_read(call->value, &value) ||
+        !slice_read(call->expected, &expected))
         return NULL;
     PyThreadState *saved = PyEval_SaveThread();
 
@@ -84,271 +85,225 @@ call_engine(const struct call *call)
     }
     PyEval_RestoreThread(saved);
 
-    if (call->operation <= SWAP && !status_check(call->state, status))
-        return NULL;
     if (status != KILN_OK)
-        return call_handler(call, status);
-    if (call->operation == APPEND)
-        return PyLong_FromUnsignedLongLong(size);
-    return call->operation == GET ? bytes_new(value.data, value.size) : Py_NewRef(Py_True);
-}
-
-static kiln_status
-cursor_move(kiln_cursor *cursor, enum move move, const char *key, size_t key_size)
-{
-    switch (move) {
-    case FIRST: return lib.kiln_cursor_first(cursor);
-    case LAST: return lib.kiln_cursor_last(cursor);
-    case NEXT: return lib.kiln_cursor_next(cursor);
-    case PREV: return lib.kiln_cursor_prev(cursor);
-    case SEEK: return lib.kiln_cursor_seek(cursor, key, key_size);
-    default: return lib.kiln_cursor_seek_before(cursor, key, key_size);
-    }
-}
-
-/* The handler deals with an end, with a value that is too large to borrow, and with the first
- * move after an end, which registers the place with its transaction. */
-static PyObject *
-call_cursor(const struct call *call)
-{
-    struct place *place = (struct place *)call->collection;
-    kiln_slice key = {0}, value = {0};
-    kiln_cursor *cursor = pointer_value(&place->pointer);
-    Py_ssize_t size = 0;
-    char *sought = NULL;
-
-    if (call->key != NULL && PyBytes_AsStringAndSize(call->key, &sought, &size) != 0)
-        return NULL;
-    if (cursor == NULL)
-        return call_handler(call, KILN_STATE);
-    PyThreadState *saved = PyEval_SaveThread();
-    kiln_status status = cursor_move(cursor, call->move, sought, (size_t)size);
-    bool has_item = status == KILN_OK && lib.kiln_cursor_item(cursor, &key, &value) == KILN_OK;
-    PyEval_RestoreThread(saved);
-
-    place->is_reverse = (char)(call->move % 2);
-    if (!has_item || place->key == Py_None)
-        return call_handler(call, status);
-    PyObject *pair = pair_new(bytes_new(key.data, key.size), bytes_new(value.data, value.size));
-    if (pair != NULL)
-        reference_set(&place->key, Py_NewRef(PyTuple_GetItem(pair, 0)));
-    return pair;
-}
-
-/* Bytes that no other thread can change while the library reads them. */
-static PyObject *
-bytes_take(const struct state *state, PyObject *data)
-{
-    if (PyBytes_CheckExact(data))
-        return Py_NewRef(data);
-    return PyObject_CallFunctionObjArgs(state->imports[IMPORT_as_bytes], data, NULL);
-}
-
-static PyObject *
-bytes_or_none_take(const struct state *state, PyObject *data)
-{
-    return data == Py_None ? NONE : bytes_take(state, data);
-}
-
-/* After the key, PUT has (value, flags), APPEND has (data), and SWAP has (expected, desired). */
-static bool
-values_take(struct call *call, PyObject *const *args)
-{
+        return call_fail(self, call, status);
     switch (call->operation) {
-    case PUT: call->flags = (uint32_t)PyLong_AsUnsignedLong(args[1]); [[fallthrough]];
-    case APPEND: call->value = bytes_take(call->state, args[0]); return call->value != NULL;
-    case SWAP:
-        call->expected = bytes_or_none_take(call->state, args[0]);
-        call->value = call->expected != NULL ? bytes_or_none_take(call->state, args[1]) : NULL;
-        return call->value != NULL;
-    default: return true;
+    case PUT:
+    case SWAP: return NONE;
+    case APPEND: return PyLong_FromUnsignedLongLong(size);
+    case GET: return bytes_new(value.data, value.size);
+    default: return Py_NewRef(Py_True);
     }
 }
 
-/* `args` begins with (collection, key). */
-static PyObject *
-call_run(PyObject *module, enum operation operation, PyObject *const *args, Py_ssize_t count)
+static bool
+value_take(const struct state *state, enum operation operation, PyObject *value,
+           PyObject **taken_out)
 {
-    static const Py_ssize_t counts[] = {
-        [PUT] = 4, [APPEND] = 3, [SWAP] = 4, [GET] = 2, [DELETE] = 2, [FIND] = 2};
-    const struct state *state = PyModule_GetState(module);
-    const bool writes = operation != GET && operation != FIND;
+    if (value == NULL || (value == Py_None && operation == SWAP))
+        return true;
+    *taken_out = bytes_take(state, value);
+    return *taken_out != NULL;
+}
+
+/* `given` has the program's objects, which are borrowed. */
+static PyObject *
+call_run(PyObject *object, struct call given)
+{
+    struct collection *self = (struct collection *)object;
+    const struct state *state = self->state;
+    struct call call = {.operation = given.operation, .flags = given.flags};
+    PyObject *result = NULL;
     struct guard guard;
 
-    if (!arguments_check("an operation", count, counts[operation], counts[operation]))
-        return NULL;
-    struct call call = {.state = state, .operation = operation, .collection = args[0]};
-
-    if (guard_enter_of(&guard, state, args[0], writes))
-        call.key = bytes_take(state, args[1]);
-    call.txn = guard.txn;
-    PyObject *result = call.key != NULL && values_take(&call, args + 2) ? call_engine(&call) : NULL;
-
+    if (guard_enter(&guard, state, Py_NewRef(self->handle), given.operation < GET))
+        call.key = bytes_take(state, given.key);
+    if (call.key != NULL && value_take(state, call.operation, given.expected, &call.expected) &&
+        value_take(state, call.operation, given.value, &call.value))
+        result = call_engine(self, guard.txn, &call);
     Py_XDECREF(call.key);
     Py_XDECREF(call.value);
     Py_XDECREF(call.expected);
     return guard_leave(&guard, result);
 }
 
+/* ---- the mapping ----------------------------------------------------------------------------- */
+
+/* Raise KeyError if `result`, which is moved, is `absent`. */
 static PyObject *
-accelerator_append(PyObject *module, PyObject *const *args, Py_ssize_t count)
+key_require(PyObject *result, PyObject *absent, PyObject *key)
 {
-    return call_run(module, APPEND, args, count);
+    if (result != absent)
+        return result;
+    Py_DECREF(result);
+    PyErr_SetObject(PyExc_KeyError, key);
+    return NULL;
 }
 
 static PyObject *
-accelerator_swap(PyObject *module, PyObject *const *args, Py_ssize_t count)
+collection_item(PyObject *self, PyObject *key)
 {
-    return call_run(module, SWAP, args, count);
+    return key_require(call_run(self, (struct call){.operation = GET, .key = key}), Py_None, key);
 }
 
-static PyObject *
-accelerator_put(PyObject *module, PyObject *const *args, Py_ssize_t count)
+/* `value` is NULL for `del`. */
+static int
+collection_assign(PyObject *self, PyObject *key, PyObject *value)
 {
-    return call_run(module, PUT, args, count);
-}
+    const struct call call = {.operation = value != NULL ? PUT : DELETE,
+                              .key = key,
+                              .value = value,
+                              .flags = KILN_PUT_REPLACE};
 
-static PyObject *
-accelerator_lookup(PyObject *module, PyObject *const *args, Py_ssize_t count)
-{
-    return call_run(module, GET, args, count);
-}
-
-static PyObject *
-accelerator_discard(PyObject *module, PyObject *const *args, Py_ssize_t count)
-{
-    return call_run(module, DELETE, args, count);
-}
-
-static PyObject *
-accelerator_contains(PyObject *module, PyObject *const *args, Py_ssize_t count)
-{
-    return call_run(module, FIND, args, count);
-}
-
-static void place_dealloc(PyObject *self);
-
-/* `self` is a Cursor of kiln/_collections.py.  `key` may be NULL. */
-static PyObject *
-cursor_call(PyObject *self, enum move move, PyObject *key)
-{
-    PyObject *child = PyObject_GetAttr(self, child_name), *result = NULL;
-    const struct place *place = (struct place *)child;
-    const struct state *state = child != NULL ? state_of_type(Py_TYPE(child), place_dealloc) : NULL;
-
-    if (state != NULL && place->handle != NULL) {
-        struct call call = {
-            .state = state, .operation = MOVE, .move = move, .collection = child, .key = key};
-        struct guard guard;
-        const bool is_usable = guard_enter(&guard, state, Py_NewRef(place->handle), false);
-
-        result = guard_leave(&guard, is_usable ? call_cursor(&call) : NULL);
-    } else if (child != NULL) {
-        result = PyObject_CallMethod(self, "_closed", NULL);
-    }
-    Py_XDECREF(child);
-    return result;
-}
-
-static PyObject *
-cursor_forward(PyObject *self, PyObject *unused)
-{
-    (void)unused;
-    return cursor_call(self, NEXT, NULL);
-}
-
-static PyObject *
-cursor_backward(PyObject *self, PyObject *unused)
-{
-    (void)unused;
-    return cursor_call(self, PREV, NULL);
-}
-
-/* `args` is (move), and for a seek (move, key). */
-static PyObject *
-cursor_go(PyObject *self, PyObject *const *args, Py_ssize_t count)
-{
-    long move = arguments_check("_move", count, 1, 2) ? PyLong_AsLong(args[0]) : -1;
-
-    if (move < 0 || move >= MOVE_COUNT)
-        return PyErr_Format(PyExc_TypeError, "expected a move, and a key for a seek");
-    return cursor_call(self, (enum move)move, count == 2 ? args[1] : NULL);
-}
-
-static PyObject *
-accelerator_cursor_methods(PyObject *module, PyObject *type)
-{
-    static PyMethodDef methods[] = {
-        {"next", cursor_forward, METH_NOARGS, "next($self)\n--\n\nTo the following pair."},
-        {"prev", cursor_backward, METH_NOARGS, "prev($self)\n--\n\nTo the preceding pair."},
-        {"_move", METHOD(cursor_go), METH_FASTCALL, NULL},
-        {NULL, NULL, 0, NULL},
-    };
-
-    (void)module;
-    if (child_name == NULL)
-        child_name = PyUnicode_InternFromString("_child");
-    return child_name != NULL ? methods_add(type, methods) : NULL;
+    return succeeded(key_require(call_run(self, call), Py_False, key)) ? 0 : -1;
 }
 
 static int
-place_traverse(PyObject *self, visitproc visit, void *arg)
+collection_contains(PyObject *self, PyObject *key)
 {
-    Py_VISIT(((struct place *)self)->handle);
+    PyObject *result = call_run(self, (struct call){.operation = FIND, .key = key});
+    const bool is_there = result == Py_True;
+
+    return succeeded(result) ? is_there : -1;
+}
+
+/* ---- methods --------------------------------------------------------------------------------- */
+
+static PyObject *
+collection_get(PyObject *self, PyObject *const *args, Py_ssize_t count, PyObject *keywords)
+{
+    static const struct signature signature = {
+        "get", {"key", "default"}, .positional = 2, .optional = 1};
+    PyObject *values[3], *result;
+
+    if (!arguments_sort(&signature, args, count, keywords, values))
+        return NULL;
+    result = call_run(self, (struct call){.operation = GET, .key = values[0]});
+    if (result == Py_None && values[1] != NULL)
+        reference_set(&result, Py_NewRef(values[1]));
+    return result;
+}
+
+/* The parameters are the key, the expected value of a SWAP, and the new value. */
+struct method {
+    struct signature signature;
+    enum operation operation;
+    uint32_t flags;
+};
+
+static PyObject *
+method_run(PyObject *self, const struct method *method, PyObject *const *args, Py_ssize_t count,
+           PyObject *keywords)
+{
+    struct call call = {.operation = method->operation, .flags = method->flags};
+    PyObject *values[3];
+
+    if (!arguments_sort(&method->signature, args, count, keywords, values))
+        return NULL;
+    call.key = values[0];
+    call.value = values[1];
+    if (call.operation == SWAP) {
+        call.expected = values[1];
+        call.value = values[2];
+    }
+    return call_run(self, call);
+}
+
+#define METHOD_DEFINE(name, operation, flags, parameters, ...)                                     \
+    static PyObject *collection_##name(PyObject *self, PyObject *const *args, Py_ssize_t count,    \
+                                       PyObject *keywords)                                         \
+    {                                                                                              \
+        static const struct method method = {                                                      \
+            {#name, {__VA_ARGS__}, parameters, 0}, operation, flags};                              \
+        return method_run(self, &method, args, count, keywords);                                   \
+    }
+
+METHOD_DEFINE(insert, PUT, KILN_PUT_INSERT, 2, "key", "value")
+METHOD_DEFINE(replace, PUT, KILN_PUT_UPDATE, 2, "key", "value")
+METHOD_DEFINE(discard, DELETE, 0, 1, "key")
+METHOD_DEFINE(append, APPEND, 0, 2, "key", "data")
+METHOD_DEFINE(compare_swap, SWAP, 0, 3, "key", "expected", "desired")
+
+/* ---- the type -------------------------------------------------------------------------------- */
+
+static PyObject *
+collection_txn(PyObject *object, void *unused)
+{
+    const struct collection *self = (struct collection *)object;
+
+    (void)unused;
+    return PyObject_GetAttr(self->handle, self->state->names[NAME_pointer]);
+}
+
+static int
+collection_traverse(PyObject *self, visitproc visit, void *arg)
+{
+    Py_VISIT(((struct collection *)self)->transaction);
+    Py_VISIT(((struct collection *)self)->handle);
     Py_VISIT(Py_TYPE(self));
     return 0;
 }
 
 static void
-place_dealloc(PyObject *self)
+collection_dealloc(PyObject *object)
 {
-    struct place *place = (struct place *)self;
-    PyObject *type = (PyObject *)Py_TYPE(self);
+    struct collection *self = (struct collection *)object;
+    PyObject *type = (PyObject *)Py_TYPE(object);
 
-    PyObject_GC_UnTrack(self);
-    Py_XDECREF(place->handle);
-    Py_XDECREF(place->key);
-    Py_XDECREF(place->pointer.object);
-    PyObject_GC_Del(self);
+    PyObject_GC_UnTrack(object);
+    Py_XDECREF(self->name);
+    Py_XDECREF(self->handle);
+    Py_XDECREF(self->transaction);
+    PyObject_GC_Del(object);
     Py_DECREF(type);
 }
 
-static PyMemberDef place_members[] = {
-    {"_handle", T_OBJECT_EX, offsetof(struct place, handle), 0, NULL},
-    {"key", T_OBJECT_EX, offsetof(struct place, key), 0, NULL},
-    {"is_reverse", T_BOOL, offsetof(struct place, is_reverse), 0, NULL},
+#define METHOD_ENTRY(name, parameters, text)                                                       \
+    {                                                                                              \
+#name, METHOD(collection_##name), METH_FASTCALL | METH_KEYWORDS,                           \
+            #name "($self, " parameters ")\n--\n\n" text                                           \
+    }
+
+static PyMethodDef methods[] = {
+    METHOD_ENTRY(get, "key, default=None", "The value of a key, or `default`."),
+    METHOD_ENTRY(insert, "key, value", "Put a key that is new: ExistsError if it is not."),
+    METHOD_ENTRY(replace, "key, value", "Put a key that is there: NotFoundError if it is not."),
+    METHOD_ENTRY(discard, "key", "Remove a key, and return whether it was there."),
+    METHOD_ENTRY(append, "key, data", "Extend or create a value, and return its new size."),
+    METHOD_ENTRY(compare_swap, "key, expected, desired",
+                 "Set `desired` if the value is `expected`, else ConflictError; None is absent."),
+    {NULL, NULL, 0, NULL},
+};
+
+static PyMemberDef members[] = {
+    {"_transaction", T_OBJECT_EX, offsetof(struct collection, transaction), READONLY, NULL},
+    {"_handle", T_OBJECT_EX, offsetof(struct collection, handle), READONLY, NULL},
+    {"_coll", T_UINT, offsetof(struct collection, coll), READONLY, NULL},
+    {"name", T_OBJECT_EX, offsetof(struct collection, name), 0, NULL},
     {NULL, 0, 0, 0, NULL},
 };
 
-static size_t place_pointer_offset = offsetof(struct place, pointer);
-
-static PyGetSetDef place_properties[] = {
-    {"pointer", pointer_get, pointer_set, NULL, &place_pointer_offset},
+static PyGetSetDef properties[] = {
+    {"_txn", collection_txn, NULL, NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
 };
 
-static PyType_Slot place_slots[] = {
-    {Py_tp_getset, place_properties},
-    {Py_tp_members, place_members},
-    {Py_tp_traverse, (void *)place_traverse},
-    {Py_tp_dealloc, (void *)place_dealloc},
+static PyType_Slot slots[] = {
+    {Py_mp_subscript, (void *)collection_item},
+    {Py_mp_ass_subscript, (void *)collection_assign},
+    {Py_sq_contains, (void *)collection_contains},
+    {Py_tp_getset, properties},
+    {Py_tp_members, members},
+    {Py_tp_methods, methods},
+    {Py_tp_traverse, (void *)collection_traverse},
+    {Py_tp_dealloc, (void *)collection_dealloc},
     {0, NULL},
 };
 
-PyType_Spec place_spec = {
-    .name = "kiln._accelerator.CursorFields",
-    .basicsize = sizeof(struct place),
-    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC,
-    .slots = place_slots,
-};
-
-PyMethodDef key_functions[] = {
-    {"_put", METHOD(accelerator_put), METH_FASTCALL, NULL},
-    {"_append", METHOD(accelerator_append), METH_FASTCALL, NULL},
-    {"_swap", METHOD(accelerator_swap), METH_FASTCALL, NULL},
-    {"_lookup", METHOD(accelerator_lookup), METH_FASTCALL, NULL},
-    {"_discard", METHOD(accelerator_discard), METH_FASTCALL, NULL},
-    {"_contains", METHOD(accelerator_contains), METH_FASTCALL, NULL},
-    {"cursor_methods", accelerator_cursor_methods, METH_O, NULL},
-    {NULL, NULL, 0, NULL},
+PyType_Spec collection_spec = {
+    .name = "kiln._accelerator.CollectionFields",
+    .basicsize = sizeof(struct collection),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC |
+             Py_TPFLAGS_DISALLOW_INSTANTIATION,
+    .slots = slots,
 };

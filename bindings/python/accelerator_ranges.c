@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ranges of a collection or an index.  All but _index_first run inside a call of the transaction. */
+/* Ranges of a collection or an index.  _range_start and _index_first are calls of the transaction,
+ * and the others run inside one. */
 #include "accelerator_records.h"
 
 #include <stdlib.h>
@@ -9,7 +10,7 @@ enum { BATCH_BYTES = 96 << 10 }; /* malloc would map a larger buffer for each ba
 struct source {
     enum { NEXT, PREV, POINTS } kind;
     kiln_cursor *cursor;
-    kiln_txn *txn; /* the rest is for POINTS */
+    kiln_txn *txn; /* the rest is for POINTS, and to open a cursor */
     kiln_coll coll;
     kiln_slice low, high;
 };
@@ -128,6 +129,68 @@ accelerator_cursor_bounds(PyObject *module, PyObject *const *args, Py_ssize_t co
     return status_check(PyModule_GetState(module), status) ? NONE : NULL;
 }
 
+/* Is there nothing after the last item that was read? */
+static bool
+source_is_at_end(const struct source *source)
+{
+    PyThreadState *saved = PyEval_SaveThread();
+    const kiln_status status = source->kind == NEXT ? lib.kiln_cursor_next(source->cursor)
+                                                    : lib.kiln_cursor_prev(source->cursor);
+
+    PyEval_RestoreThread(saved);
+    return status == KILN_NOTFOUND;
+}
+
+/* `source` has all but its cursor, which the caller closes. */
+static PyObject *
+start_read(PyObject *module, struct source *source, Py_ssize_t capacity, uint32_t flags)
+{
+    PyThreadState *saved = PyEval_SaveThread();
+    kiln_status status =
+        lib.kiln_cursor_open(source->txn, source->coll, KILN_CURSOR_SCAN, &source->cursor);
+
+    PyEval_RestoreThread(saved);
+    if (status == KILN_OK)
+        status = lib.kiln_cursor_bounds(source->cursor, source->low, source->high);
+    if (!status_check(PyModule_GetState(module), status))
+        return NULL;
+    PyObject *items = entries_read(module, source, capacity, flags);
+
+    if (items == NULL)
+        return NULL;
+    const Py_ssize_t count = PyList_Size(items);
+
+    return pair_new(items,
+                    PyBool_FromLong(count == 0 || (count < capacity && source_is_at_end(source))));
+}
+
+/* `args` is (a Collection, low, high, capacity, flags, reverse).  Returns the first items of the
+ * range, and whether they are all.  It keeps no cursor. */
+static PyObject *
+accelerator_range_start(PyObject *module, PyObject *args)
+{
+    PyObject *collection, *low, *high, *result = NULL;
+    struct source source = {0};
+    struct guard guard;
+    Py_ssize_t capacity;
+    unsigned flags;
+    int reverse;
+
+    if (!PyArg_ParseTuple(args, "OOOnIp", &collection, &low, &high, &capacity, &flags, &reverse))
+        return NULL;
+    if (!slice_read(low, &source.low) || !slice_read(high, &source.high))
+        return NULL;
+    if (guard_enter_collection(&guard, PyModule_GetState(module), collection, false)) {
+        source.kind = reverse ? PREV : NEXT;
+        source.txn = guard.txn;
+        source.coll = ((struct collection *)collection)->coll;
+        result = start_read(module, &source, capacity, flags);
+        if (handle_is_open((PyObject *)guard.handle)) /* a finalizer may have forked */
+            lib.kiln_cursor_close(source.cursor);
+    }
+    return guard_leave(&guard, result);
+}
+
 /* *id_out stays 0 if the range is empty. */
 static kiln_status
 first_read(kiln_txn *txn, kiln_index index, const struct items *equal, kiln_record *record,
@@ -196,6 +259,7 @@ PyMethodDef range_functions[] = {
     {"_cursor_entries", accelerator_cursor_entries, METH_VARARGS, NULL},
     {"_cursor_bounds", METHOD(accelerator_cursor_bounds), METH_FASTCALL, NULL},
     {"_range_points", accelerator_range_points, METH_VARARGS, NULL},
+    {"_range_start", accelerator_range_start, METH_VARARGS, NULL},
     {"_index_first", accelerator_index_first, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -2,15 +2,16 @@
 /* TxnFields, the base class of TxnHandle: its guard, and the begin and the end of a transaction. */
 #include "accelerator_txn.h"
 
-/* Those from CHILDREN on are created at their first use, because most transactions need none. */
+/* Those from LOCK on are created at their first use, because most transactions need none. */
 enum field {
     DB,
     WRITE,
+    BUSY,
+    IS_TAKEN,
+    HOLDER, /* the thread that is in a call without the lock, or NULL */
     LOCK,
     ACQUIRE,
     RELEASE,
-    BUSY,
-    IS_TAKEN,
     CHILDREN,
     LEASES,
     DROPPED,
@@ -21,8 +22,10 @@ enum field {
 
 struct txn_handle {
     PyObject base;
+    const struct state *state;
     PyObject *fields[FIELD_COUNT];
     struct pointer pointer;
+    kiln_txn *txn; /* where `pointer` keeps its value until Python asks for the ctypes object */
     long long changes, changes_at_end;
     kiln_record *record; /* or NULL */
 };
@@ -36,7 +39,7 @@ pointer_value(const struct pointer *pointer)
 {
     void *value = NULL;
 
-    if (pointer->object != NULL)
+    if (pointer->address != NULL)
         memcpy(&value, pointer->address, sizeof(value));
     return value;
 }
@@ -139,9 +142,84 @@ threading_call(const struct state *state, enum name name)
     return result;
 }
 
+bool
+handle_is_valid(const struct state *state, PyObject *object)
+{
+    if (PyObject_TypeCheck(object, (PyTypeObject *)state->types[TYPE_TXN_FIELDS]))
+        return true;
+    PyErr_SetString(PyExc_TypeError, "expected a TxnHandle");
+    return false;
+}
+
+bool
+handle_is_open(PyObject *handle)
+{
+    return pointer_value(&((struct txn_handle *)handle)->pointer) != NULL;
+}
+
+bool
+handle_writes(PyObject *handle)
+{
+    return ((struct txn_handle *)handle)->fields[WRITE] != Py_False;
+}
+
 /* ---- the guard ------------------------------------------------------------------------------- */
 
-/* Take the handle's lock.  Returns the id of the thread. */
+/* Any step may switch threads, so another one may have created a lock meanwhile. */
+static bool
+lock_create(struct txn_handle *handle)
+{
+    const struct state *state = handle->state;
+    PyObject *lock = threading_call(state, NAME_RLock);
+    PyObject *acquire = lock != NULL ? PyObject_GetAttr(lock, state->names[NAME_acquire]) : NULL;
+    PyObject *release = acquire != NULL ? PyObject_GetAttr(lock, state->names[NAME_release]) : NULL;
+
+    if (release != NULL && handle->fields[LOCK] == NULL) {
+        handle->fields[LOCK] = Py_NewRef(lock);
+        handle->fields[ACQUIRE] = Py_NewRef(acquire);
+        handle->fields[RELEASE] = Py_NewRef(release);
+    }
+    Py_XDECREF(lock);
+    Py_XDECREF(acquire);
+    return succeeded(release);
+}
+
+/* Create the lock, and wait for another thread's call that began without it.  A fork in a signal
+ * handler drops the lock again. */
+static bool
+lock_prepare(struct txn_handle *handle, PyObject *thread)
+{
+    PyObject **fields = handle->fields;
+    bool ok = true;
+
+    while (ok) {
+        if (fields[LOCK] == NULL)
+            ok = lock_create(handle);
+        else if (fields[HOLDER] == NULL || PyObject_RichCompareBool(fields[HOLDER], thread, Py_EQ))
+            return true;
+        else
+            ok = succeeded(CALL_METHOD(handle->state, handle, pause, NULL));
+    }
+    return false;
+}
+
+static bool
+lock_acquire(struct guard *guard, PyObject *thread)
+{
+    PyObject **fields = guard->handle->fields;
+
+    if (!lock_prepare(guard->handle, thread))
+        return false;
+    PyObject *acquire = Py_NewRef(fields[ACQUIRE]), *release = Py_NewRef(fields[RELEASE]);
+
+    if (succeeded(function_call(guard->state, acquire)))
+        guard->release = Py_NewRef(release);
+    Py_DECREF(acquire);
+    Py_DECREF(release);
+    return guard->release != NULL;
+}
+
+/* Keep other threads out of the handle.  Returns the id of this one. */
 static PyObject *
 guard_lock(struct guard *guard, const struct state *state, PyObject *object)
 {
@@ -150,23 +228,21 @@ guard_lock(struct guard *guard, const struct state *state, PyObject *object)
     *guard = (struct guard){.state = state};
     if (object == NULL)
         return NULL;
-    if (!PyObject_TypeCheck(object, (PyTypeObject *)state->types[TYPE_TXN_FIELDS]) ||
-        handle->pointer.object == NULL) {
+    if (!handle_is_valid(state, object)) {
         Py_DECREF(object);
-        return PyErr_Format(PyExc_TypeError, "expected an initialized TxnHandle");
+        return NULL;
     }
     guard->handle = handle;
     PyObject *thread = threading_call(state, NAME_get_ident);
-    PyObject *release = Py_NewRef(handle->fields[RELEASE]);
 
-    guard->acquire = Py_NewRef(handle->fields[ACQUIRE]);
-    if (thread != NULL && succeeded(function_call(state, guard->acquire))) {
-        guard->release = release;
-        return thread;
-    }
-    Py_DECREF(release);
-    Py_XDECREF(thread);
-    return NULL;
+    if (thread == NULL)
+        return NULL;
+    guard->is_holder = handle->fields[LOCK] == NULL && handle->fields[HOLDER] == NULL;
+    if (guard->is_holder)
+        handle->fields[HOLDER] = Py_NewRef(thread);
+    else if (!lock_acquire(guard, thread))
+        Py_CLEAR(thread);
+    return thread;
 }
 
 /* The method `refuse` of a handle raises the StateError that says why.  Returns false. */
@@ -219,7 +295,8 @@ guard_leave(struct guard *guard, PyObject *result)
         Py_CLEAR(result); /* as in a `with` statement, the later exception wins */
         Py_CLEAR(error);
     }
-    Py_XDECREF(guard->acquire);
+    if (guard->is_holder)
+        Py_CLEAR(guard->handle->fields[HOLDER]);
     Py_XDECREF(guard->release);
     Py_XDECREF((PyObject *)guard->handle);
     exception_raise(error);
@@ -243,54 +320,54 @@ guard_record(const struct guard *guard)
 static const struct state *
 state_of(PyObject *handle)
 {
-    return state_of_type(Py_TYPE(handle), handle_dealloc);
+    return ((struct txn_handle *)handle)->state;
 }
 
 static PyObject *
-handle_create_lock(PyObject *self, PyObject *unused)
+handle_forget_lock(PyObject *self, PyObject *unused)
 {
-    const struct state *state = state_of(self);
-    PyObject **fields = ((struct txn_handle *)self)->fields;
-    PyObject *lock = threading_call(state, NAME_RLock);
-    PyObject *acquire = lock != NULL ? PyObject_GetAttr(lock, state->names[NAME_acquire]) : NULL;
-    PyObject *release = acquire != NULL ? PyObject_GetAttr(lock, state->names[NAME_release]) : NULL;
-
     (void)unused;
-    if (release == NULL) {
-        Py_XDECREF(acquire);
-        Py_XDECREF(lock);
-        return NULL;
-    }
-    reference_set(&fields[LOCK], lock);
-    reference_set(&fields[ACQUIRE], acquire);
-    reference_set(&fields[RELEASE], release);
+    for (enum field field = HOLDER; field <= RELEASE; field++)
+        Py_CLEAR(((struct txn_handle *)self)->fields[field]);
     return NONE;
 }
 
-static size_t pointer_offset = offsetof(struct txn_handle, pointer);
+static void
+handle_fill(struct txn_handle *handle, const struct state *state, PyObject *db, PyObject *write)
+{
+    handle->state = state;
+    handle->fields[DB] = Py_NewRef(db);
+    handle->fields[WRITE] = Py_NewRef(write);
+    handle->fields[BUSY] = Py_NewRef(state->zero);
+    handle->fields[IS_TAKEN] = Py_NewRef(Py_False);
+    handle->pointer.address = (void *)&handle->txn;
+    handle->changes_at_end = -1;
+}
+
+static PyObject *
+handle_create(PyTypeObject *type, PyObject *db, PyObject *write)
+{
+    const struct state *state = state_of_type(type, handle_dealloc);
+
+    if (state == NULL)
+        return PyErr_Format(PyExc_TypeError, "expected a subclass of TxnFields");
+    PyObject *handle = PyType_GenericAlloc(type, 0);
+
+    if (handle != NULL)
+        handle_fill((struct txn_handle *)handle, state, db, write);
+    return handle;
+}
 
 /* `args` is (db, write). */
-static int
-handle_init(PyObject *self, PyObject *args, PyObject *keywords)
+static PyObject *
+handle_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
-    const struct state *state = state_of(self);
-    struct txn_handle *handle = (struct txn_handle *)self;
     PyObject *db, *write;
 
     (void)keywords;
-    if (!PyArg_UnpackTuple(args, "TxnHandle", 2, 2, &db, &write) ||
-        !succeeded(handle_create_lock(self, NULL)))
-        return -1;
-    reference_set(&handle->fields[DB], Py_NewRef(db));
-    reference_set(&handle->fields[WRITE], Py_NewRef(write));
-    reference_set(&handle->fields[BUSY], Py_NewRef(state->zero));
-    reference_set(&handle->fields[IS_TAKEN], Py_NewRef(Py_False));
-    handle->changes_at_end = -1;
-    PyObject *pointer = PyObject_CallNoArgs(state->imports[IMPORT_c_void_p]);
-    const int result = pointer != NULL ? pointer_set(self, pointer, &pointer_offset) : -1;
-
-    Py_XDECREF(pointer);
-    return result;
+    if (!PyArg_UnpackTuple(args, "TxnHandle", 2, 2, &db, &write))
+        return NULL;
+    return handle_create(type, db, write);
 }
 
 /* Add the handle to its database's transactions, or remove it. */
@@ -345,12 +422,34 @@ txn_begin(struct guard *guard, PyObject *thread, const kiln_txn_options *options
     return status_check(guard->state, status);
 }
 
+static bool
+handle_start(PyObject *self, const kiln_txn_options *options)
+{
+    struct guard guard;
+    PyObject *thread = guard_lock(&guard, state_of(self), Py_NewRef(self));
+    const bool ok = thread != NULL && txn_begin(&guard, thread, options);
+
+    Py_XDECREF(thread);
+    return succeeded(guard_leave(&guard, ok ? NONE : NULL));
+}
+
+PyObject *
+handle_reader_new(PyTypeObject *type, PyObject *db)
+{
+    const kiln_txn_options options = {.size = sizeof(options), .kind = KILN_READ};
+    PyObject *handle = handle_create(type, db, Py_False);
+
+    if (handle == NULL || handle_start(handle, &options))
+        return handle;
+    handle_abandon(handle);
+    return NULL;
+}
+
 /* `args` is (kind, durability, timeout_ms).  After an error the caller ends the handle. */
 static PyObject *
 handle_begin(PyObject *self, PyObject *const *args, Py_ssize_t count)
 {
     kiln_txn_options options = {.size = sizeof(options)};
-    struct guard guard;
 
     if (!arguments_check("begin", count, 3, 3))
         return NULL;
@@ -359,11 +458,7 @@ handle_begin(PyObject *self, PyObject *const *args, Py_ssize_t count)
     options.timeout_ms = (uint32_t)PyLong_AsUnsignedLong(args[2]);
     if (PyErr_Occurred() != NULL)
         return NULL;
-    PyObject *thread = guard_lock(&guard, state_of(self), Py_NewRef(self));
-    const bool ok = thread != NULL && txn_begin(&guard, thread, &options);
-
-    Py_XDECREF(thread);
-    return guard_leave(&guard, ok ? NONE : NULL);
+    return handle_start(self, &options) ? NONE : NULL;
 }
 
 static bool
@@ -414,12 +509,11 @@ txn_end(struct guard *guard, PyObject *last)
     return txn_release(guard, last != Py_None ? PyObject_CallNoArgs(last) : NONE);
 }
 
-/* `args` is (), or a function that commits or rolls back, or None. */
-static PyObject *
-handle_end(PyObject *self, PyObject *const *args, Py_ssize_t count)
+PyObject *
+handle_finish(const struct state *state, PyObject *self, PyObject *last)
 {
     struct guard guard;
-    PyObject *thread = guard_lock(&guard, state_of(self), Py_NewRef(self)), *result = NULL;
+    PyObject *thread = guard_lock(&guard, state, Py_NewRef(self)), *result = NULL;
 
     if (thread == NULL)
         return guard_leave(&guard, NULL);
@@ -431,68 +525,81 @@ handle_end(PyObject *self, PyObject *const *args, Py_ssize_t count)
         return guard_leave(&guard, NULL);
     }
     reference_set(&fields[BUSY], thread);
-    result = txn_end(&guard, count > 0 ? args[0] : Py_None);
+    result = txn_end(&guard, last);
     reference_set(&fields[BUSY], Py_NewRef(guard.state->zero));
     return guard_leave(&guard, result);
 }
 
-static PyObject *
-handle_check(PyObject *self, PyObject *unused)
+void
+handle_abandon(PyObject *handle)
 {
-    struct guard guard;
+    PyObject *error = exception_take();
 
-    (void)unused;
-    return guard_leave(&guard,
-                       guard_enter(&guard, state_of(self), Py_NewRef(self), false) ? NONE : NULL);
+    if (succeeded(handle_finish(state_of(handle), handle, Py_None)))
+        exception_raise(error);
+    else
+        Py_XDECREF(error);
+    Py_DECREF(handle);
 }
 
-enum definition { COLLECTION, CONTAINER };
-
-/* `args` is (name, create).  Returns the number. */
+/* `args` is (writes, function, arguments, keywords). */
 static PyObject *
-definition_open(PyObject *self, enum definition kind, PyObject *const *args, Py_ssize_t count)
+handle_run(PyObject *self, PyObject *const *args, Py_ssize_t count)
 {
-    const struct state *state = state_of(self);
-    const int creates = arguments_check("open", count, 2, 2) ? PyObject_IsTrue(args[1]) : -1;
-    PyObject *encoded = NULL, *result = NULL;
-    const char *name = NULL;
     struct guard guard;
-    uint32_t number = 0;
-    kiln_status status;
 
-    if (creates < 0)
+    if (!arguments_check("run", count, 4, 4))
         return NULL;
-    if (guard_enter(&guard, state, Py_NewRef(self), false))
-        encoded = name_encode(state, args[0], &name);
-    if (encoded != NULL) {
-        PyThreadState *saved = PyEval_SaveThread();
-
-        if (kind == COLLECTION)
-            status = lib.kiln_coll_open(guard.txn, name, creates ? KILN_COLL_CREATE : 0, &number);
-        else if (creates)
-            status = lib.kiln_container_define(guard.txn, name, &number);
-        else
-            status = lib.kiln_container_find(guard.txn, name, &number);
-        PyEval_RestoreThread(saved);
-        result = status_check(state, status) ? PyLong_FromUnsignedLong(number) : NULL;
-    }
-    Py_XDECREF(encoded);
-    return guard_leave(&guard, result);
+    if (!PyTuple_Check(args[2]) || !PyDict_Check(args[3]))
+        return PyErr_Format(PyExc_TypeError, "expected a tuple and a dict");
+    if (!guard_enter(&guard, state_of(self), Py_NewRef(self), args[0] == Py_True))
+        return guard_leave(&guard, NULL);
+    return guard_leave(&guard, PyObject_Call(args[1], args[2], args[3]));
 }
 
+/* `args` is (), or a function that commits or rolls back, or None. */
 static PyObject *
-handle_collection(PyObject *self, PyObject *const *args, Py_ssize_t count)
+handle_end(PyObject *self, PyObject *const *args, Py_ssize_t count)
 {
-    return definition_open(self, COLLECTION, args, count);
-}
-
-static PyObject *
-handle_container(PyObject *self, PyObject *const *args, Py_ssize_t count)
-{
-    return definition_open(self, CONTAINER, args, count);
+    return handle_finish(state_of(self), self, count > 0 ? args[0] : Py_None);
 }
 
 /* ---- the type -------------------------------------------------------------------------------- */
+
+static PyObject *
+lock_get(PyObject *self, void *unused)
+{
+    const struct state *state = state_of(self);
+    struct txn_handle *handle = (struct txn_handle *)self;
+    PyObject *thread = threading_call(state, NAME_get_ident);
+    const bool ok = thread != NULL && lock_prepare(handle, thread);
+
+    (void)unused;
+    Py_XDECREF(thread);
+    return ok ? Py_NewRef(handle->fields[LOCK]) : NULL;
+}
+
+static size_t pointer_offset = offsetof(struct txn_handle, pointer);
+
+static PyObject *
+txn_pointer_get(PyObject *self, void *offset)
+{
+    const struct state *state = state_of(self);
+    struct txn_handle *handle = (struct txn_handle *)self;
+
+    if (handle->pointer.object != NULL)
+        return pointer_get(self, offset);
+    PyObject *object = PyObject_CallNoArgs(state->imports[IMPORT_c_void_p]);
+    bool ok = object != NULL;
+
+    if (ok && handle->pointer.object == NULL) { /* the allocation may have run a finalizer */
+        ok = pointer_set(self, object, offset) == 0;
+        if (ok)
+            (void)pointer_exchange(&handle->pointer, handle->txn);
+    }
+    Py_XDECREF(object);
+    return ok ? pointer_get(self, offset) : NULL;
+}
 
 /* `closure` points to the field's number. */
 static PyObject *
@@ -549,9 +656,6 @@ handle_dealloc(PyObject *self)
 static PyMemberDef members[] = {
     FIELD("db", DB, READONLY),
     FIELD("write", WRITE, READONLY),
-    FIELD("lock", LOCK, READONLY),
-    FIELD("acquire", ACQUIRE, READONLY),
-    FIELD("release", RELEASE, READONLY),
     FIELD("busy", BUSY, 0),
     FIELD("is_taken", IS_TAKEN, 0),
     {"changes", T_LONGLONG, offsetof(struct txn_handle, changes), 0, NULL},
@@ -562,7 +666,8 @@ static PyMemberDef members[] = {
 static enum field lazy_fields[] = {CHILDREN, LEASES, DROPPED, LOOPS, SCANS};
 
 static PyGetSetDef properties[] = {
-    {"pointer", pointer_get, NULL, NULL, &pointer_offset},
+    {"pointer", txn_pointer_get, NULL, NULL, &pointer_offset},
+    {"lock", lock_get, NULL, NULL, NULL},
     {"children", lazy_get, NULL, NULL, &lazy_fields[0]},
     {"leases", lazy_get, NULL, NULL, &lazy_fields[1]},
     {"dropped", lazy_get, NULL, NULL, &lazy_fields[2]},
@@ -572,17 +677,15 @@ static PyGetSetDef properties[] = {
 };
 
 static PyMethodDef methods[] = {
-    {"create_lock", handle_create_lock, METH_NOARGS, NULL},
+    {"forget_lock", handle_forget_lock, METH_NOARGS, NULL},
     {"begin", METHOD(handle_begin), METH_FASTCALL, NULL},
+    {"run", METHOD(handle_run), METH_FASTCALL, NULL},
     {"end", METHOD(handle_end), METH_FASTCALL, NULL},
-    {"check", handle_check, METH_NOARGS, NULL},
-    {"collection", METHOD(handle_collection), METH_FASTCALL, NULL},
-    {"container", METHOD(handle_container), METH_FASTCALL, NULL},
     {NULL, NULL, 0, NULL},
 };
 
 static PyType_Slot slots[] = {
-    {Py_tp_init, (void *)handle_init},
+    {Py_tp_new, (void *)handle_new},
     {Py_tp_getset, properties},
     {Py_tp_members, members},
     {Py_tp_methods, methods},

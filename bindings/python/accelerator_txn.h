@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handle of a transaction, and the guard of its calls: rule 3 of kiln/_handles.py.
- * _guard() there takes the same steps for the methods that are written in Python.
+ *
+ * A handle gets its lock only when two calls meet, or Python code asks for it.  Until then a call
+ * needs none: it names its thread as the *holder*.  A thread takes the lock only after another
+ * thread's call as the holder has ended, and no call becomes the holder once the lock exists.
  */
 #ifndef KILN_ACCELERATOR_TXN_H
 #define KILN_ACCELERATOR_TXN_H
@@ -21,10 +24,21 @@ int pointer_set(PyObject *self, PyObject *object, void *offset);
 
 struct guard {
     const struct state *state;
-    struct txn_handle *handle;   /* owned */
-    PyObject *acquire, *release; /* owned: a fork in a signal handler replaces the handle's */
-    kiln_txn *txn;               /* NULL unless this call has set `busy` */
+    struct txn_handle *handle; /* owned */
+    PyObject *release;         /* owned: a fork in a signal handler drops the handle's */
+    kiln_txn *txn;             /* NULL unless this call has set `busy` */
+    bool is_holder;
 };
+
+bool handle_is_valid(const struct state *state, PyObject *object); /* else it raises TypeError */
+bool handle_is_open(PyObject *handle);
+bool handle_writes(PyObject *handle);
+/* A new handle of that type, for a DbHandle.  It has begun a reader, or else it is ended. */
+PyObject *handle_reader_new(PyTypeObject *type, PyObject *db);
+/* After an error: end the handle, which is moved. */
+void handle_abandon(PyObject *handle);
+/* TxnHandle.end(): call `last` unless it is None, and abort whatever is still open. */
+PyObject *handle_finish(const struct state *state, PyObject *handle, PyObject *last);
 
 /* Lock the transaction, and set `busy`.  `handle` is moved, and is NULL after an error.
  * It raises StateError if the transaction has ended, or is in a call.  Call guard_leave in any case. */
@@ -35,6 +49,20 @@ bool guard_enter_of(struct guard *guard, const struct state *state, PyObject *ob
 PyObject *guard_leave(struct guard *guard, PyObject *result);
 /* An empty record, which belongs to the handle. */
 kiln_record *guard_record(const struct guard *guard);
+
+/* CollectionFields, the base class of Collection.  Only a transaction creates one. */
+struct collection {
+    PyObject base;
+    const struct state *state;
+    PyObject *transaction, *handle, *name;
+    kiln_coll coll;
+};
+
+/* As guard_enter.  It raises TypeError unless `object` is a collection. */
+bool guard_enter_collection(struct guard *guard, const struct state *state, PyObject *object,
+                            bool writes);
+/* Bytes that no other thread can change while the library reads them. */
+PyObject *bytes_take(const struct state *state, PyObject *data);
 
 /* Raise the error of a call of the library, unless it has returned KILN_OK. */
 bool status_check(const struct state *state, kiln_status status);

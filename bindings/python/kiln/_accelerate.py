@@ -15,7 +15,7 @@ Declared = TypeVar("Declared", bound=Callable[..., Any])
 
 # The stable ABI does not cover free-threaded builds, which compile a module of their own.
 _FILE = "_accelerator.free-threaded.so" if "t" in sys.abiflags else "_accelerator.abi3.so"
-_INTERFACE_VERSION = 8  # as in accelerator.c
+_INTERFACE_VERSION = 9  # as in accelerator.c
 _problems: list[str] = []
 
 

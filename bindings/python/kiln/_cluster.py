@@ -125,6 +125,7 @@ class ReplicatedDatabase(Database):
     opened without `shared`; nothing was committed then.  A commit returns when a quorum has synced
     it, or raises InDoubtError.
     """
+    _transaction_class, _handle_class = ReplicatedTransaction, _ReplicaTxnHandle
 
     def __init__(self, handle: DbHandle, node: "Node", name: str) -> None:
         self.node, self.name = node, name
@@ -132,9 +133,6 @@ class ReplicatedDatabase(Database):
 
     def __repr__(self) -> str:
         return f"<kiln.ReplicatedDatabase {self.name!r}{', closed' if self.closed else ''}>"
-
-    def _new_transaction(self, write: bool) -> ReplicatedTransaction:
-        return ReplicatedTransaction(self, _ReplicaTxnHandle(self._handle, write))
 
     def write(self, **options: Any) -> ReplicatedTransaction:
         """As Database.write()."""

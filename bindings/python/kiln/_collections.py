@@ -5,10 +5,9 @@ import ctypes as ct
 import io
 import operator
 import weakref
-from array import array
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, Mapping, MutableMapping,
                              ValuesView)
-from itertools import accumulate, islice, pairwise
+from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, BinaryIO, NoReturn, Self, TypeVar, overload
 
 from . import _native as c
@@ -28,13 +27,11 @@ Pair = tuple[bytes, bytes]
 Bounds = tuple[bytes | None, bytes | None]
 
 _BATCH = 4096  # entries in one call of the library
-_BATCH_BYTES = 1 << 18
-_FIRST_GETS = 16  # of get_many, which then knows the size of the values
+_BATCH_BYTES = 96 << 10  # malloc would map a larger buffer for each batch
+_FIRST_GETS = 8  # of get_many, which then knows the size of the values
 _COUNTED_KEYS = 10_000  # by a range delete
 _SCAN_BATCH = 512  # more pairs at once would start the garbage collector
-_FIRST, _LAST, _SEEK, _SEEK_BEFORE = 0, 1, 4, 5  # as in accelerator_keys.c
-_ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
-_SIZE_T = "L"  # the code of array for size_t and for pointers
+_FIRST_SCAN_BATCH = 16
 
 
 # These run inside a call of the transaction (accelerator_ranges.c).
@@ -50,6 +47,27 @@ def _cursor_bounds(cursor: ct.c_void_p, low: bytes | None, high: bytes | None, /
 @accelerated
 def _range_points(txn: ct.c_void_p, coll: int, low: bytes | None, high: bytes | None, count: int,
                   /) -> list[Pair]: ...
+
+
+# These are calls of the transaction (accelerator_ranges.c, accelerator_batches.c).
+@accelerated
+def _range_start(collection: "Collection", low: bytes | None, high: bytes | None, capacity: int,
+                 flags: int, reverse: bool, /) -> tuple[list[Any], bool]:
+    """The first batch of a scan, and whether that is all."""
+
+
+@accelerated
+def _put_many(collection: "Collection", keys: list[bytes], values: list[bytes], /) -> object: ...
+
+
+@accelerated
+def _get_many(collection: "Collection", keys: list[bytes], expected_bytes: int,
+              /) -> tuple[list[bytes | None], int] | None:
+    """The values and their bytes; None if one of them is too large for a batch."""
+
+
+@accelerated
+def _delete_many(collection: "Collection", keys: list[bytes], is_blind: bool, /) -> int: ...
 
 
 def batches(things: Iterable[T], size: int) -> Iterator[list[T]]:
@@ -70,19 +88,6 @@ def members(struct: ct.Structure) -> dict[str, Any]:
             return [plain(element) for element in value]
         return members(value) if isinstance(value, ct.Structure) else value
     return {name: plain(getattr(struct, name)) for name, *_ in struct._fields_ if name != "size"}
-
-
-class _Slices:
-    """An array of kiln_slice over a copy of the strings, made without a loop in Python."""
-
-    def __init__(self, strings: list[bytes]) -> None:
-        sizes = list(map(len, strings))
-        self._data = b"".join(strings)
-        words = sizes * 2
-        words[0::2] = accumulate(sizes[:-1], initial=address(self._data))
-        words[1::2] = sizes
-        self._words = array(_SIZE_T, words)
-        self._as_parameter_ = ct.c_void_p(self._words.buffer_info()[0])
 
 
 def _key_of(item: bytes | Pair) -> bytes:
@@ -111,17 +116,47 @@ def _lies_ahead(keys: list[bytes], bounds: Bounds, last: bytes, reverse: bool) -
     return any(last < key and (high is None or key < high) for key in keys)
 
 
-class Collection(MutableMapping[bytes, bytes]):
+@accelerated
+class CollectionFields:
+    """The part of Collection that accelerator_keys.c implements."""
+    name: str
+    _transaction: "Transaction"
+    _handle: TxnHandle
+    _txn: ct.c_void_p
+    _coll: int
+
+    def __getitem__(self, key: Bytes, /) -> bytes: ...
+
+    def __setitem__(self, key: Bytes, value: Bytes, /) -> None: ...
+
+    def __delitem__(self, key: Bytes, /) -> None: ...
+
+    def __contains__(self, key: Any, /) -> bool: ...
+
+    @overload
+    def get(self, key: Bytes) -> bytes | None: ...
+    @overload
+    def get(self, key: Bytes, default: bytes | T) -> bytes | T: ...
+    def get(self, key: Bytes, default: object = None) -> object: ...
+
+    def insert(self, key: Bytes, value: Bytes) -> None: ...
+
+    def replace(self, key: Bytes, value: Bytes) -> None: ...
+
+    def discard(self, key: Bytes) -> bool: ...
+
+    def append(self, key: Bytes, data: Bytes) -> int: ...
+
+    def compare_swap(self, key: Bytes, expected: Bytes | None, desired: Bytes | None) -> None: ...
+
+
+class Collection(CollectionFields, MutableMapping[bytes, bytes]):
     """A collection as one transaction sees it: a mapping in the order of its keys.
 
     Keys (1 to 1,024 bytes) and values may be any bytes-like object, and come back as bytes.
     A range is the keys from `start` up to but without `stop` that begin with `prefix`; each may be
     left out.  Iterators see what the transaction changes while they run.
     """
-
-    def __init__(self, transaction: "Transaction", coll: int, name: str) -> None:
-        self._transaction, self._handle = transaction, transaction._handle
-        self._txn, self._coll, self.name = self._handle.pointer, coll, name
 
     def __repr__(self) -> str:
         return f"<kiln.Collection {self.name!r}>"
@@ -134,13 +169,6 @@ class Collection(MutableMapping[bytes, bytes]):
         if status == c.KILN_NOTFOUND and self._transaction._may_have_lost:
             self._count()
         return found(status)
-
-    def _get(self, key: Bytes) -> bytes | None:
-        key, value = as_bytes(key), c.kiln_slice()
-        status = lib.kiln_get(self._txn, self._coll, key, len(key), ct.byref(value))
-        if status == c.KILN_OK:
-            return ct.string_at(value.data, value.size)
-        return self._get_failed(status, key)
 
     def _get_failed(self, status: int, key: bytes) -> bytes | None:
         if status == c.KILN_TOOBIG:
@@ -159,47 +187,9 @@ class Collection(MutableMapping[bytes, bytes]):
         return number(lib.kiln_value_read, self._txn, self._coll, key, len(key), unsigned(offset),
                       target, len(target), kind=ct.c_size_t)
 
-    @overload
-    def get(self, key: Bytes) -> bytes | None: ...
-    @overload
-    def get(self, key: Bytes, default: bytes | T) -> bytes | T: ...
-
-    def get(self, key: Bytes, default: object = None) -> object:
-        """The value of a key, or `default`."""
-        value = _lookup(self, key)
-        return default if value is None else value
-
-    def __getitem__(self, key: Bytes) -> bytes:
-        value = _lookup(self, key)
-        if value is None:
-            raise KeyError(key)
-        return value
-
-    def __contains__(self, key: Any) -> bool:
-        return _contains(self, key)
-
     @reading
     def __len__(self) -> int:
         return self._count()
-
-    def __setitem__(self, key: Bytes, value: Bytes) -> None:
-        _put(self, key, value, c.KILN_PUT_REPLACE)
-
-    def insert(self, key: Bytes, value: Bytes) -> None:
-        """Put a key that is new: ExistsError if it is not."""
-        _put(self, key, value, c.KILN_PUT_INSERT)
-
-    def replace(self, key: Bytes, value: Bytes) -> None:
-        """Put a key that is there: NotFoundError if it is not."""
-        _put(self, key, value, c.KILN_PUT_UPDATE)
-
-    def discard(self, key: Bytes) -> bool:
-        """Remove a key, and tell whether it was there."""
-        return _discard(self, key)
-
-    def __delitem__(self, key: Bytes) -> None:
-        if not self.discard(key):
-            raise KeyError(key)
 
     @writing
     def clear(self) -> None:
@@ -264,73 +254,85 @@ class Collection(MutableMapping[bytes, bytes]):
             if kept or any(meets(self._coll, keys) for meets in list(self._handle.scans.values())):
                 kept.append((keys, values))
             else:
-                self._put_many(keys, values)
+                _put_many(self, keys, values)
         for keys, values in kept:
-            self._put_many(keys, values)
-
-    @writing
-    def _put_many(self, keys: list[bytes], values: list[bytes]) -> None:
-        check(lib.kiln_put_many(self._txn, self._coll, _Slices(keys), _Slices(values), len(keys),
-                                c.KILN_PUT_REPLACE, None))
+            _put_many(self, keys, values)
 
     def get_many(self, keys: Iterable[Bytes]) -> list[bytes | None]:
         """The values of keys in their order, with None for those that are absent."""
         values: list[bytes | None] = []
         rest, count, value_bytes = _copies(keys), _FIRST_GETS, 256
         while batch := list(islice(rest, count)):
-            found_values = self._get_many(batch, value_bytes)
-            values += found_values
+            result = _get_many(self, batch, value_bytes * len(batch))
+            if result is None:
+                values += [self.get(key) for key in batch]
+                continue
+            values += result[0]
             # The values pass through a buffer, which should stay in the processor's cache.
-            value_bytes = sum(map(len, filter(None, found_values))) // len(batch) * 5 // 4 + 64
+            value_bytes = result[1] // len(batch) * 5 // 4 + 64
             count = max(_FIRST_GETS, min(_BATCH, _BATCH_BYTES // value_bytes))
         return values
 
-    @reading
-    def _get_many(self, keys: list[bytes], value_bytes: int) -> list[bytes | None]:
-        slices, offsets = _Slices(keys), array(_SIZE_T, [0]) * (2 * len(keys))
-        values = sized(c.kiln_values, offsets=offsets.buffer_info()[0])
-        status, values.bytes_needed = c.KILN_TRUNCATED, value_bytes * len(keys)
-        while status == c.KILN_TRUNCATED:
-            buffer = ct.create_string_buffer(values.bytes_needed)
-            values.bytes, values.bytes_capacity = ct.addressof(buffer), len(buffer)
-            status = lib.kiln_get_many_into(self._txn, self._coll, slices, len(keys),
-                                            ct.byref(values))
-        if status == c.KILN_TOOBIG:  # a value is too large to be lent
-            return [self._get(key) for key in keys]
-        check(status)
-        data: Any = buffer  # a slice of it is bytes
-        ends = iter(offsets.tolist())
-        return [None if begin == _ABSENT else data[begin:end] for begin, end in zip(ends, ends)]
-
     def delete_many(self, keys: Iterable[Bytes]) -> int:
         """Remove keys, and tell how many were there."""
-        return sum(self._delete_many(batch) for batch in batches(_copies(keys), _BATCH))
-
-    @writing
-    def _delete_many(self, keys: list[bytes]) -> int:
-        return number(lib.kiln_delete_many, self._txn, self._coll, _Slices(keys), len(keys))
+        return sum(_delete_many(self, batch, False) for batch in batches(_copies(keys), _BATCH))
 
     def delete_blind(self, keys: Iterable[Bytes]) -> None:
         """Remove keys without looking them up, which is much faster beyond the cache."""
         for batch in batches(_copies(keys), _BATCH):
-            self._delete_blind(batch)
-
-    @writing
-    def _delete_blind(self, keys: list[bytes]) -> None:
-        check(lib.kiln_delete_blind(self._txn, self._coll, _Slices(keys), len(keys)))
+            _delete_many(self, batch, True)
 
     # ---- ranges ----
 
     def scan(self, start: Bytes | None = None, stop: Bytes | None = None, *,
              prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
         """The (key, value) pairs of a range."""
-        return Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)._items(reverse, 0)
+        return self._scan(_bounds(start, stop, prefix), 0, reverse)
 
     def scan_keys(self, start: Bytes | None = None, stop: Bytes | None = None, *,
                   prefix: Bytes | None = None, reverse: bool = False) -> Iterator[bytes]:
         """The keys of a range; no value is read."""
-        cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
-        return cursor._items(reverse, c.KILN_ENTRIES_KEYS)
+        return self._scan(_bounds(start, stop, prefix), c.KILN_ENTRIES_KEYS, reverse)
+
+    def _scan(self, bounds: Bounds, flags: int, reverse: bool) -> Iterator[Any]:
+        """A reader gets its first batch at once, so that a short scan needs no Cursor."""
+        changes = self._handle.changes
+        if self._handle.write:
+            start = Cursor(self, bounds, c.KILN_CURSOR_SCAN)
+            return self._items(bounds, flags, reverse, start, changes)
+        first = _range_start(self, *bounds, _FIRST_SCAN_BATCH, flags, reverse)
+        return self._items(bounds, flags, reverse, first, changes)
+
+    def _items(self, bounds: Bounds, flags: int, reverse: bool,
+               start: "Cursor | tuple[list[Any], bool]", changes: int) -> Iterator[Any]:
+        """Batches grow while they are used, and what was read ahead of a change is read again.
+
+        The finalizer closes the cursor.  A `finally` here would discard a signal's exception.
+        """
+        handle, capacity, last = self._handle, _FIRST_SCAN_BATCH, None
+        if isinstance(start, tuple):
+            items, is_all = start
+            if handle.changes == changes:
+                yield from items
+                if is_all and handle.changes == changes:
+                    return
+                capacity, last = 4 * capacity, _key_of(items[-1]) if items else None
+            start = Cursor(self, bounds, c.KILN_CURSOR_SCAN)
+        cursor, place = start, start._child
+        assert place is not None
+        place.key, place.is_reverse, handle.scans[place] = last, reverse, place.meets
+        while items := cursor._fill(capacity, flags, reverse, place.key):
+            changes = cursor._changes
+            if handle.write:
+                for item in items:
+                    place.key = item if flags else item[0]
+                    yield item
+                    if handle.changes != changes:
+                        break
+            else:
+                place.key = _key_of(items[-1])
+                yield from items
+            capacity = 2 if handle.changes != changes else min(4 * capacity, _SCAN_BATCH)
 
     def __iter__(self) -> Iterator[bytes]:
         return self.scan_keys()
@@ -387,20 +389,12 @@ class Collection(MutableMapping[bytes, bytes]):
 
     # ---- a new value of the old one ----
 
-    def append(self, key: Bytes, data: Bytes) -> int:
-        """Put bytes behind a value, which is made if it is absent; returns its new size."""
-        return _append(self, key, data)
-
     @writing
     def overwrite(self, key: Bytes, offset: int, data: Bytes) -> None:
         """Put bytes over a value from `offset` on, which is at most its size."""
         key = as_bytes(key)
         check(lib.kiln_value_overwrite(self._txn, self._coll, key, len(key), unsigned(offset),
                                        ct.byref(Slice(data))))
-
-    def compare_swap(self, key: Bytes, expected: Bytes | None, desired: Bytes | None) -> None:
-        """Set `desired` if the value is `expected`, else ConflictError; None is an absent key."""
-        _swap(self, key, expected, desired)
 
     def merge(self, key: Bytes, function: Callable[[bytes | None], Bytes | None]) -> None:
         """Replace a value by function(value); None is an absent key."""
@@ -438,15 +432,6 @@ class Collection(MutableMapping[bytes, bytes]):
         key, callbacks = as_bytes(key), Callbacks()
         callbacks.check(lib.kiln_value_write(self._txn, self._coll, key, len(key), unsigned(size),
                                              callbacks.wrap(c.kiln_value_write_read, read), None))
-
-
-# These are calls of the transaction (accelerator_keys.c).
-_put: Callable[[Collection, Bytes, Bytes, int], object] = accelerator._put
-_append: Callable[[Collection, Bytes, Bytes], int] = accelerator._append
-_swap: Callable[[Collection, Bytes, Bytes | None, Bytes | None], object] = accelerator._swap
-_lookup: Callable[[Collection, Bytes], bytes | None] = accelerator._lookup
-_discard: Callable[[Collection, Bytes], bool] = accelerator._discard
-_contains: Callable[[Collection, Bytes], bool] = accelerator._contains
 
 
 class _Items(ItemsView[bytes, bytes]):
@@ -538,7 +523,7 @@ class Cursor:
     by `with`, with its transaction, or when it is collected.
     """
     _child: _Place | None = None
-    _changes = 0  # those of the transaction when it moved last
+    _changes = -1  # those of the transaction when it read its last batch
 
     def __init__(self, collection: Collection, bounds: Bounds, flags: int) -> None:
         self._collection, self._handle, self._bounds = collection, collection._handle, bounds
@@ -576,28 +561,13 @@ class Cursor:
     def _closed(self) -> NoReturn:
         raise StateError("the cursor is closed")
 
-    def first(self) -> Pair | None:
-        """To the first pair of the range."""
-        return self._move(_FIRST)
-
-    def last(self) -> Pair | None:
-        """To the last pair of the range."""
-        return self._move(_LAST)
-
-    # These three are written in C (accelerator_keys.c); this declares their types.
+    # These are written in C (accelerator_places.c); this declares their types.
+    def first(self) -> Pair | None: ...
+    def last(self) -> Pair | None: ...
     def next(self) -> Pair | None: ...
     def prev(self) -> Pair | None: ...
-    def _move(self, move: int, key: bytes = ..., /) -> Pair | None: ...
-
-    def seek(self, key: Bytes) -> Pair | None:
-        """To the first pair whose key is not below this one."""
-        key = as_bytes(key)
-        return self._move(_SEEK, key)
-
-    def seek_before(self, key: Bytes) -> Pair | None:
-        """To the last pair whose key is not above this one."""
-        key = as_bytes(key)
-        return self._move(_SEEK_BEFORE, key)
+    def seek(self, key: Bytes) -> Pair | None: ...
+    def seek_before(self, key: Bytes) -> Pair | None: ...
 
     @writing
     def delete(self) -> None:
@@ -618,26 +588,6 @@ class Cursor:
             self._collection._has(c.KILN_NOTFOUND)
         return items
 
-    def _items(self, reverse: bool, flags: int) -> Iterator[Any]:
-        """Batches grow while they are used, and what was read ahead of a change is read again.
-
-        The finalizer closes the cursor.  A `finally` here would discard a signal's exception.
-        """
-        handle, place, capacity = self._handle, self._child, 16
-        assert place is not None
-        place.is_reverse, handle.scans[place] = reverse, place.meets
-        while items := self._fill(capacity, flags, reverse, place.key):
-            changes = self._changes
-            if handle.write:
-                for item in items:
-                    place.key = item if flags else item[0]
-                    yield item
-                    if handle.changes != changes:
-                        break
-            else:
-                place.key = _key_of(items[-1])
-                yield from items
-            capacity = 2 if handle.changes != changes else min(4 * capacity, _SCAN_BATCH)
-
 
 accelerator.cursor_methods(Cursor)
+accelerator.bind_imports({"Collection": Collection})

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: disable-error-code="empty-body"
 """Databases and transactions."""
 import contextlib
 import ctypes as ct
@@ -14,6 +15,7 @@ from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar
 
 from . import _native as c
+from ._accelerate import accelerated
 from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
 from ._commit_wait import wait_for_commit
@@ -133,7 +135,7 @@ def open(path: Path = _IN_MEMORY, *, create: bool = True, exclusive: bool = Fals
     watch_forked_child()
     interrupts.start()
     inbox = Inbox(options, logger or _LOGGER, on_event,
-                  defers=handle.shared and logger is None and on_event is None)
+                  defers=(handle.shared or directory is None) and logger is None and on_event is None)
     database = Database(handle, directory, inbox)
     database._durability = Durability(durability)
     try:
@@ -161,6 +163,11 @@ def cache_limit(size: int) -> None:
     check(lib.kiln_cache_limit(unsigned(size)))
 
 
+@accelerated
+def _reader_begin(database: "Database", db: DbHandle, transaction_class: "type[Transaction]",
+                  handle_class: type[TxnHandle], /) -> "Transaction": ...
+
+
 @finalized
 class Database:
     """An open database, made by open().  Any number of threads may use it.
@@ -169,6 +176,8 @@ class Database:
     exception in it, or a KeyboardInterrupt, cancels the work and is raised by the method.
     """
     _durability = Durability.FULL
+    _transaction_class: "type[Transaction]"  # set below that class
+    _handle_class = TxnHandle
     # If kiln.dbapi has opened it: the connections that are not closed, and its key there.
     _connections = 0
     _name: object = None
@@ -218,7 +227,10 @@ class Database:
 
         `label` is its name in events and in `kiln stat`.
         """
-        return self._begin(False, label, TxnHandle.begin, c.KILN_READ, 0, 0)
+        transaction = _reader_begin(self, self._handle, self._transaction_class, self._handle_class)
+        if label is not None:
+            transaction._label(label)
+        return transaction
 
     def write(self, *, timeout: float | None = None, durability: Durability | None = None,
               label: str | None = None) -> "Transaction":
@@ -284,7 +296,7 @@ class Database:
     def _begin(self, write: bool, label: str | None, begin: Callable[..., None],
                *arguments: object) -> "Transaction":
         """`begin` gets the new handle and the arguments."""
-        transaction = self._new_transaction(write)
+        transaction = self._transaction_class(self, self._handle_class(self._handle, write))
         try:
             begin(transaction._handle, *arguments)
             if label is not None:
@@ -293,9 +305,6 @@ class Database:
             transaction._handle.end()
             raise
         return transaction
-
-    def _new_transaction(self, write: bool) -> "Transaction":
-        return Transaction(self, TxnHandle(self._handle, write))
 
     def _progress(self, callbacks: Callbacks, progress: Progress | None, prototype: Any) -> Any:
         def tell(done: int, total: int) -> None:
@@ -482,8 +491,28 @@ class _Attempt:
             txn.end()
 
 
+@accelerated
+class TransactionFields:
+    """The part of Transaction that accelerator_transaction.c implements."""
+    database: Database
+    _handle: TxnHandle
+    _txn: ct.c_void_p
+
+    def __init__(self, database: Database, handle: TxnHandle, /) -> None: ...
+
+    def __del__(self) -> None: ...
+
+    def __enter__(self) -> Self: ...
+
+    def __exit__(self, kind: object, /, *exception: object) -> None: ...
+
+    def collection(self, name: str, *, create: bool = False) -> Collection: ...
+
+    def _container_open(self, name: str, create: bool, /) -> int: ...
+
+
 @finalized
-class Transaction:
+class Transaction(TransactionFields):
     """A transaction, made by Database.read() or write().
 
     `with` commits it, or aborts it after an exception; one that is collected is aborted.  What it
@@ -495,28 +524,15 @@ class Transaction:
     _savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
     _attempt: _Attempt | None = None  # of write_concurrent()
 
-    def __init__(self, database: Database, handle: TxnHandle) -> None:
-        self._handle, self._txn, self.database = handle, handle.pointer, database
-
     @property
     def _dictionary(self) -> Dictionary:
         if self._fields is None:
             self._fields = Dictionary(self._handle)
         return self._fields
 
-    def __del__(self) -> None:
-        if getattr(self, "_txn", None):  # a signal can interrupt __init__
-            self._handle.end()
-
-    def __enter__(self) -> Self:
-        self._handle.check()
-        return self
-
-    def __exit__(self, kind: object, *exception: object) -> None:
+    def _exit_writer(self, kind: object) -> None:
         handle = self._handle
-        if not handle.write:
-            handle.end()
-        elif kind is None:
+        if kind is None:
             # An end by the program is fine; one by the database's close must not pass for a commit.
             handle.end(handle.commit if self._txn or handle.is_taken else None)
         else:
@@ -647,14 +663,10 @@ class Transaction:
             self._savepoints = self._savepoints[:-1]
             check(end(self._txn))
 
-    def collection(self, name: str, *, create: bool = False) -> Collection:
-        """The collection of this name: NotFoundError, unless it is there or is to be made."""
-        return Collection(self, self._handle.collection(name, create), name)
-
     def container(self, name: str, *, create: bool = False) -> Container:
         """The container of this name: NotFoundError, unless it is there or is to be made."""
         # As with a collection, a reader that would create one is content when it is there.
-        return Container(self, self._handle.container(name, create and self._handle.write), name)
+        return Container(self, self._container_open(name, create and self._handle.write), name)
 
     @reading
     def index(self, name: str) -> Index:
@@ -782,3 +794,6 @@ class Transaction:
         infos = self._each(lib.kiln_field_each, c.kiln_field_each_each, c.kiln_field_info)
         return {decode(info.name): Type(info.type)
                 for owner in owners for info in infos if info.container == owner}
+
+
+Database._transaction_class = Transaction

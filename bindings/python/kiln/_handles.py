@@ -94,20 +94,17 @@ class TxnFields:
 
     def __init__(self, db: "DbHandle", write: bool, /) -> None: ...
 
-    def create_lock(self) -> None: ...
+    def forget_lock(self) -> None: ...
 
     def begin(self, kind: int, durability: int, timeout_ms: int, /) -> None:
         """Begin the transaction, and list it in its database.  After an error, call end()."""
 
+    def run(self, writes: bool, function: Callable[..., Result], arguments: tuple[Any, ...],
+            keywords: dict[str, Any], /) -> Result:
+        """Call the function as one call of the transaction (rule 3)."""
+
     def end(self, last: Callable[[], None] | None = None, /) -> None:
         """Call `last`, which may commit or roll back, and then abort whatever is still open."""
-
-    def check(self) -> None:
-        """Raise StateError unless the transaction can take a call."""
-
-    def collection(self, name: str, create: bool, /) -> int: ...
-
-    def container(self, name: str, create: bool, /) -> int: ...
 
 
 class TxnHandle(TxnFields):
@@ -118,12 +115,16 @@ class TxnHandle(TxnFields):
     def refuse(self) -> NoReturn:
         raise StateError(_BUSY if self.busy else self.ended)
 
+    def pause(self) -> None:
+        """Wait a moment for a call that has begun without the lock (accelerator_txn.h)."""
+        time.sleep(GREENLET_POLL)
+
     def forget(self) -> None:
         """In the child of a fork (rule 6)."""
         for child in self.children:
             child.pointer.value = None
         self.pointer.value, self.busy = None, 0
-        self.create_lock()
+        self.forget_lock()
 
     def begin_writer(self, kind: int, durability: int, timeout: float | None) -> None:
         if kind == c.KILN_WRITE:
@@ -174,33 +175,21 @@ class TxnHandle(TxnFields):
             check(lib.kiln_txn_rollback(pointer))
 
 
-def _guard(method: Method, changes: int) -> Method:
-    """accelerator_txn.c takes the same steps for the calls that it runs."""
+def _guard(method: Method, writes: bool) -> Method:
     @functools.wraps(method)
-    def guarded(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
-        txn, me = self._handle, threading.get_ident()
-        with txn.lock:
-            if txn.busy:
-                raise StateError(_BUSY)
-            try:
-                txn.busy = me
-                if txn.is_taken or not txn.pointer:
-                    raise StateError(txn.ended)
-                txn.changes += changes
-                return method(self, *arguments, **keywords)
-            finally:
-                txn.busy = 0
+    def guarded(*arguments: Any, **keywords: Any) -> Any:
+        return arguments[0]._handle.run(writes, method, arguments, keywords)
     return cast(Method, guarded)
 
 
 def reading(method: Method) -> Method:
     """For methods that use the pointers of `self._handle` (rule 3)."""
-    return _guard(method, 0)
+    return _guard(method, False)
 
 
 def writing(method: Method) -> Method:
     """The same, where the method changes what the transaction sees."""
-    return _guard(method, 1)
+    return _guard(method, True)
 
 
 def call_is_canceled(context: object = None) -> bool:

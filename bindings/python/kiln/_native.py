@@ -135,9 +135,6 @@ KILN_PART_TABLES = 4
 KILN_PART_VARYING = 5
 KILN_POINTS_MAX = 65535
 KILN_PRUNE_DRY_RUN = 1
-KILN_PUT_INSERT = 1
-KILN_PUT_REPLACE = 0
-KILN_PUT_UPDATE = 2
 KILN_READ = 0
 KILN_READONLY = 11
 KILN_READ_STALE = 3
@@ -170,7 +167,6 @@ KILN_TEXT = 1
 KILN_TIMEOUT = 12
 KILN_TOOBIG = 13
 KILN_TRANSFORM_MASK = 0xffff00
-KILN_TRUNCATED = 18
 KILN_UNIQUE = 1
 KILN_UNSUPPORTED = 17
 KILN_VERB_ATTACH = 10
@@ -872,16 +868,6 @@ class kiln_token(ct.Structure):
     ]
 
 
-class kiln_values(ct.Structure):
-    _fields_ = [
-        ("size", ct.c_size_t),
-        ("bytes", ct.c_void_p),
-        ("bytes_capacity", ct.c_size_t),
-        ("offsets", ct.c_void_p),
-        ("bytes_needed", ct.c_size_t),
-    ]
-
-
 kiln_compact_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
 
 
@@ -1004,9 +990,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cursor_delete": (ct.c_int, [ct.c_void_p]),
     "kiln_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
     "kiln_db_cache_set": (ct.c_int, [ct.c_void_p, ct.c_uint64]),
-    "kiln_delete_blind": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
-    "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
-        ct.c_void_p]),
     "kiln_delete_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
     "kiln_erase": (ct.c_int, [ct.c_void_p, kiln_erase_progress, ct.c_void_p]),
@@ -1020,9 +1003,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_field_each": (ct.c_int, [ct.c_void_p, kiln_field_each_each, ct.c_void_p]),
     "kiln_field_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_field_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
-    "kiln_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
-    "kiln_get_many_into": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
-        ct.c_void_p]),
     "kiln_inbox_end": (None, [ct.c_void_p]),
     "kiln_inbox_free": (None, [ct.c_void_p]),
     "kiln_inbox_new": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
@@ -1087,8 +1067,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_node_reload": (ct.c_int, [ct.c_void_p]),
     "kiln_node_remove": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
-    "kiln_put_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p, ct.c_size_t,
-        ct.c_uint32, ct.c_void_p]),
     "kiln_range_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
     "kiln_range_estimate": (ct.c_int, [ct.c_void_p, ct.c_uint32, kiln_slice, kiln_slice,

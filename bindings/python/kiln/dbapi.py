@@ -58,6 +58,7 @@ _CREDENTIALS = frozenset(("user", "password", "tls_ca", "tls_cert", "tls_key"))
 _NEEDS_KEYS_OFF = ("SELECT 1 FROM sqlite_master, pragma_sqlite_defaults "
                    "WHERE NOT sqlite_defaults AND sql LIKE '%references%' LIMIT 1")
 _SET_LEVEL = frozenset(("synchronous", "sqlite_defaults", "flexible_types"))  # pragmas
+_DEFAULTS_ON = "PRAGMA sqlite_defaults = ON"  # every connection of kiln.sqlite3 begins with it
 _CONCURRENT = "?transactions=concurrent"
 _forks = 0  # between the process that imported the module and this one
 
@@ -257,7 +258,8 @@ class Connection(sqlite3.Connection):
     def _note(self, sql: str) -> None:
         """Remember what a forked child needs to know of a statement that has succeeded."""
         text = parse(sql)
-        if isinstance(self._session, LocalSession) and text.setting in _SET_LEVEL:
+        may_lower = text.setting in _SET_LEVEL and sql != _DEFAULTS_ON
+        if isinstance(self._session, LocalSession) and may_lower:
             self._session.correct_synchronous()
         self._has_temporaries |= text.verb in (c.KILN_VERB_ATTACH, c.KILN_VERB_CREATE_TEMP)
         if text.setting and not self.in_transaction:

@@ -142,6 +142,51 @@ class SingleKeys(Case):
         del self.coll[b"c"]
         self.assertEqual(list(keys), [b"d"])
 
+    def test_arguments_by_name(self) -> None:
+        self.coll.insert(value=b"1", key=b"k")
+        self.coll.compare_swap(b"k", desired=b"2", expected=b"1")
+        self.assertEqual(self.coll.append(b"k", data=b"3"), 2)
+        self.assertEqual(self.coll.get(default=7, key=b"absent"), 7)
+        self.assertEqual(self.txn.collection(name="c").cursor().seek(key=b"a"), (b"k", b"23"))
+        for text, call in [("needs the argument 'value'", lambda: self.coll.insert(b"k")),
+                           ("repeated argument 'key'", lambda: self.coll.get(b"k", key=b"k")),
+                           ("unexpected .* 'data'", lambda: self.coll.discard(b"k", data=b"")),
+                           ("at most 1", lambda: self.txn.collection("c", True)),
+                           ("cannot create", kiln.Collection)]:
+            self.assertRaisesRegex(TypeError, text, call)
+
+    def test_a_thread_waits_for_a_call_that_began_without_the_lock(self) -> None:
+        def read(size: int) -> bytes:
+            waiting.append(pool.submit(self.coll.get, b"k"))
+            waiting.append(pool.submit(self.coll.merge, b"k", lambda value: value))
+            time.sleep(0.05)
+            return b"x" * size
+
+        waiting: list[Any] = []
+        with ThreadPoolExecutor(2) as pool:
+            self.coll.put_file(b"k", mock.Mock(read=read), 3)
+        self.assertEqual([each.result() for each in waiting], [b"xxx", None])
+
+    def test_the_first_batch_of_a_scan(self) -> None:
+        pairs = [(b"%02d" % n, bytes(n % 3 * 30000)) for n in range(40)]
+        self.coll.put_many(pairs)
+        self.txn.commit()
+        coll = (txn := self.db.read()).collection("c")
+        for count in range(41):
+            stop = b"%02d" % count
+            self.assertEqual(list(coll.scan(stop=stop)), pairs[:count])
+            self.assertEqual(list(coll.scan_keys(stop=stop, reverse=True)),
+                             [key for key, _ in reversed(pairs[:count])])
+        begun, fresh, late = (coll.scan_keys(b"38") for _ in range(3))
+        self.assertEqual(next(begun), b"38")
+        with self.db.write() as writer:
+            del writer.collection("c")[b"38"]
+            writer.collection("c")[b"99"] = b""
+        txn.renew()
+        self.assertEqual([list(begun), list(fresh)], [[b"39", b"99"]] * 2)
+        txn.abort()
+        self.assertRaises(kiln.StateError, next, late)
+
     def test_a_callback_is_refused(self) -> None:
         def read(size: int) -> bytes:
             self.all_raise(kiln.StateError, "inside")
@@ -220,7 +265,7 @@ class SingleKeys(Case):
 
     def test_nothing_leaks(self) -> None:
         handle, key = self.txn._handle, os.urandom(8)
-        watched = key, self.coll, handle, handle.acquire, handle.release, handle.pointer
+        watched = key, self.coll, handle, handle.pointer
         gc.collect()
         counts, blocks = list(map(sys.getrefcount, watched)), sys.getallocatedblocks()
         for _ in range(1000):

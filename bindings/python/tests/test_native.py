@@ -71,7 +71,6 @@ def call(result, parameters):
 
 def claims():
     """Expressions of C++, and what the package takes them for."""
-    yield "KILN_ABSENT", _collections._ABSENT
     yield "sizeof(kiln_datum)", _sql._DATUM.size
     yield "offsetof(kiln_datum, size)", struct.calcsize("I")
     yield "offsetof(kiln_datum, integer)", struct.calcsize("II")
@@ -105,10 +104,6 @@ class Native(unittest.TestCase):
         code = "".join(path.read_text() for path in (PACKAGE / "kiln").glob("*.py"))
         self.assertEqual(set(re.findall(r"\blib\.(\w+)", code)), set(_native.PROTOTYPES))
         self.assertLessEqual(set(re.findall(r"\bc\.(\w+)", code)), set(vars(_native)))
-
-    def test_what_is_packed_by_hand(self):
-        self.assertEqual({array(_collections._SIZE_T).itemsize},
-                         {struct.calcsize("P"), struct.calcsize("N")})
 
     def test_the_version_is_that_of_the_library(self):
         project = tomllib.loads((PACKAGE / "pyproject.toml").read_text())["project"]
