@@ -235,12 +235,10 @@ monitor_begin(kiln_db *db)
         files_open(db->monitor);
     monitor__page_make(db, &page, &since_ns);
     page_write(db->monitor, &page);
-    if (db->tenure != NULL) { /* a short connection is closed before it needs a thread */
-        ftk_job_wake_at(&db->monitor->server, ftk_clock_ns() + BRIEF_NS);
-        return;
-    }
-    (void)ftk_job_wake(&db->monitor->server);
-    if (db_has_host(db)) /* a guest may have attached before it could say so on the socket */
+    /* A short visit has ended before the server needs a thread. */
+    ftk_job_wake_at(&db->monitor->server, ftk_clock_ns() + BRIEF_NS);
+    /* A guest may have attached before it could say so on the socket. */
+    if (db->tenure == NULL && db_has_host(db))
         (void)db_host.invite(db);
 }
 
