@@ -217,7 +217,7 @@ bench-split:
 	@$(MAKE) --no-print-directory $(PAR) all $(ACROSSBENCH)
 	@python3 -B tests/bench/cluster/splitbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
-# Measure, and rewrite docs/reference/performance.md: tests/bench/figures/README.md.  FIGURES selects sections.
+# Measure, and rewrite the manual's tables: tests/bench/figures/README.md.  FIGURES selects sections.
 # Only the programs and peers of those sections are built and installed.
 FIGURES ?=
 FIGURES_RUN = $(WITH_SQLITE) $(BENCH_PYTHON) -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)

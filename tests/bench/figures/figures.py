@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Run benchmarks, and write their tables into docs/reference/performance.md.  See README.md."""
+"""Run benchmarks, and write their tables into the manual.  See README.md."""
 import argparse
 import os
 import re

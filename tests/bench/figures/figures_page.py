@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Write tables into the performance page, and derive the README's table and the charts from it.
+"""Write tables into the pages of figures, and derive the README's table and the charts from them.
 
-A block is the text between <!-- NAME --> and <!-- /NAME -->.  The page is the only store of
-published figures, so rewriting one section needs no output of the others.
+A block is the text between <!-- NAME --> and <!-- /NAME -->.  A section's block is on the
+page that has its markers.  The pages are the only store of published figures, so rewriting one
+section needs no output of the others.
 """
 import re
 from pathlib import Path
@@ -13,6 +14,7 @@ from figures_rows import Cells, Output, from_short
 from figures_sections import SECTIONS
 
 PAGE = "docs/reference/performance.md"
+PAGES = (PAGE, "docs/internals/benchmarks.md")
 ROCKSDB_MIN = (11, 8)
 STAMP = "<!-- build {} on {} -->"  # where a run was measured
 STAMP_PATTERN = STAMP.format("(.*?)", "(.*?)")
@@ -69,6 +71,17 @@ def block_write(path: Path, name: str, lines: list[str]) -> None:
     path.write_text(old.string[:old.start(1)] + "\n".join(lines) + "\n" + old.string[old.end(1):])
 
 
+def section_page(root: Path, name: str) -> Path:
+    pages = [root / page for page in PAGES if f"<!-- {name} -->" in (root / page).read_text()]
+    if len(pages) != 1:
+        raise ValueError(f"exactly one of {' and '.join(PAGES)} must have <!-- {name} --> markers")
+    return pages[0]
+
+
+def section_read(root: Path, name: str) -> str:
+    return block_find(section_page(root, name), name)[1]
+
+
 def table(head: Cells, rows: list[Cells]) -> list[str]:
     lines = ["| " + " | ".join(row) + " |" for row in (head, *rows)]
     return [lines[0], "|" + "---|" * len(head), *lines[1:]]
@@ -111,13 +124,13 @@ def section_write(root: Path, name: str, text: str, partial: bool) -> None:
     for major, minor in re.findall(r"RocksDB (\d+)\.(\d+)", "\n".join(lines)):
         if (int(major), int(minor)) < ROCKSDB_MIN:
             raise ValueError(f"RocksDB {major}.{minor} is too old: set ROCKSDB_PREFIX")
-    block_write(root / PAGE, name, lines)
+    block_write(section_page(root, name), name, lines)
 
 
-def builds(page: Path) -> list[str]:
+def builds(root: Path) -> list[str]:
     machines: dict[str, dict[str, list[str]]] = {}
     for name in SECTIONS:
-        stamps = re.findall(STAMP_PATTERN, block_find(page, name)[1])
+        stamps = re.findall(STAMP_PATTERN, section_read(root, name))
         for build, machine in stamps:
             machines.setdefault(machine, {}).setdefault(build, []).append(
                 f"part of *{name}*" if len(stamps) > 1 else f"*{name}*")
@@ -165,8 +178,8 @@ def is_amount(cell: str) -> bool:
     return cell.endswith(("B", "s"))
 
 
-def sweep_points(page: Path, sweep: Sweep) -> Bars:
-    head, *rows = tables_parse(block_find(page, sweep.section)[1])[0]
+def sweep_points(root: Path, sweep: Sweep) -> Bars:
+    head, *rows = tables_parse(section_read(root, sweep.section))[0]
     cells = [(found[1], row[head.index(sweep.column)].strip("*")) for row in rows
              if (found := re.match(sweep.rows, row[0])) and row[1] != "not measured"]
     return [(label, from_short(cell), cell) for label, cell in cells]
@@ -175,7 +188,7 @@ def sweep_points(page: Path, sweep: Sweep) -> Bars:
 def summaries_write(root: Path) -> None:
     panels, rows = [], []
     for headline in HEADLINE:
-        block = block_find(root / PAGE, headline.section)[1]
+        block = section_read(root, headline.section)
         head, row = headline_find(block, headline)
         if row[1] == "not measured":
             continue
@@ -185,10 +198,10 @@ def summaries_write(root: Path) -> None:
                      rounds[1] if rounds else str(SECTIONS[headline.section].rounds)])
         if bars:
             panels.append((headline.title + " (shorter is better)" * is_amount(row[1]), bars))
-    block_write(root / PAGE, "builds", builds(root / PAGE))
+    block_write(root / PAGE, "builds", builds(root))
     block_write(root / "README.md", "figures",
                 table(["", "kiln", "best peer", "lead", "rounds"], rows))
     (root / PAGE).with_suffix(".svg").write_text(chart(panels))
     for name, group in SWEEPS.items():
         (root / PAGE).with_name(f"performance-{name}.svg").write_text(
-            sweeps([(sweep.title, sweep_points(root / PAGE, sweep)) for sweep in group]))
+            sweeps([(sweep.title, sweep_points(root, sweep)) for sweep in group]))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The sections of docs/reference/performance.md: their commands, and the rows of their tables."""
+"""The sections of the published figures: their commands, and the rows of their tables."""
 from typing import NamedTuple, Union
 
 from figures_bindings import GO, RUST

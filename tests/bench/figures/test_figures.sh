@@ -4,20 +4,22 @@
 set -eu
 here=$KILN_SRC/tests/bench/figures
 page=tree/docs/reference/performance.md
+further=tree/docs/internals/benchmarks.md
 fault() { echo "FAULT: $*"; exit 1; }
 figures() { python3 -B "$here/figures.py" build --tree tree "$@"; }
 
-# refused MESSAGE ARGUMENT... -- the generator fails with this message, and keeps the page
+# refused MESSAGE ARGUMENT... -- the generator fails with this message, and keeps the pages
 refused() {
-    cp $page before.md
+    cat $page $further >before.md
     if figures "${@:2}" 2>errors.txt; then fault "${*:2} is accepted"; fi
     grep -q "$1" errors.txt || fault "${*:2}: $(cat errors.txt)"
-    cmp $page before.md
+    cat $page $further | cmp - before.md
 }
 
-mkdir -p tree/docs/reference build/tests/bench/client
+mkdir -p tree/docs/{reference,internals} build/tests/bench/client
 cp "$KILN_SRC/README.md" tree
 cp "$KILN_SRC/docs/reference/performance.md" tree/docs/reference
+cp "$KILN_SRC/docs/internals/benchmarks.md" $further
 echo sample-one >build/commit
 figures summary
 for file in README.md docs/reference/performance{.md,.svg,-sizes.svg,-clusters.svg}; do
@@ -36,8 +38,8 @@ for cell in {sync,nosync,beyond,skewed}' '{load,A,B,C,E}:{100,1024,4096}:{1,2,8}
     done
 done >>ycsb-sync.txt
 figures --partial "${sections[@]}"
-if grep -v -x -F -f $page expected.txt; then fault "the page lacks the rows above"; fi
-if grep -E 'MISSED|asked|target' $page; then fault "the page has targets"; fi
+if grep -v -x -F -f $page -f $further expected.txt; then fault "the pages lack the rows above"; fi
+if grep -E 'MISSED|asked|target' $page $further; then fault "the pages have targets"; fi
 grep -q '^All figures are from build sample-one' $page || fault "a section has no sample"
 grep -q -F '| 400 k | 200 k (RocksDB 11.8.1) | 2.00 | 1 |' tree/README.md || fault "the README is stale"
 grep -q -F '| 20 | 80 (PostgreSQL) | **0.25** |' tree/README.md || fault "the README lacks the delay"
@@ -49,6 +51,11 @@ refused 'too old' --partial storage=old.txt
 refused 'no figure' --partial sql=client.txt
 grep -v upsert sql.txt >short.txt
 refused 'rows are missing' sql=short.txt
+
+cp $further further.md
+echo '<!-- sql -->' >>$further
+refused 'exactly one' sql=sql.txt
+mv further.md $further
 
 # A failed run is saved, and keeps its build when it is read later.
 printf '#!/bin/sh\ncat "%s"\nexit 3\n' "$PWD/client.txt" >build/tests/bench/client/clientbench

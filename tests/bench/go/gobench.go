@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Gobench compares the Go binding with bbolt. docs/reference/performance.md has the method.
+// Gobench compares the Go binding with bbolt. docs/internals/benchmarks.md has the method.
 package main
 
 import (
