@@ -188,6 +188,23 @@ text_convert(const struct text_transform *transform, kiln_slice *text_inout,
     text_inout->size = keys->size - before;
 }
 
+/* No entry equals a text that has several keys, although a record may contain it. */
+static ftk_status
+one_key_check(const struct dict_index *index, uint32_t part, struct ftk_span folded)
+{
+    const struct text_transform *transform = index->parts[part].transform;
+    struct ftk_span rest = folded, key;
+
+    if (!text_has_many_keys(transform) || !transform->key_next(&rest, &key))
+        return FTK_OK;
+    if (key.size == folded.size)
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID,
+                    "index '%.80s' has %s, and the value is not one of them; use a text search "
+                    "for it",
+                    index->name, transform->name);
+}
+
 /* Replace the texts of the copy by their keys, of type KILN_BYTES unless the part is KILN_ANY. */
 static ftk_status
 range_transform(struct index_range *range, const struct dict_index *index)
@@ -196,23 +213,27 @@ range_transform(struct index_range *range, const struct dict_index *index)
     uint32_t lows_end = asked->equal_count + asked->low_count, count = lows_end + asked->high_count;
     struct ftk_buffer keys = {0};
     const uint8_t *at;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     ftk_buffer_reserve(&keys, 1);
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {
         uint32_t part = i < lows_end ? i : i - asked->low_count;
         kiln_item *item = &range->items[i];
         const struct text_transform *rules =
             item->type == KILN_TEXT ? index->parts[part].transform : NULL;
+        const size_t before = keys.size;
 
         if (index_type_has_text(item->type))
             text_convert(rules, &item->data, &keys);
+        if (rules != NULL && i < asked->equal_count && ftk_buffer_status(&keys) == FTK_OK)
+            rc = one_key_check(index, part, (struct ftk_span){keys.bytes + before, item->data.size});
         if (rules != NULL && index->parts[part].type != KILN_ANY)
             item->type = KILN_BYTES;
     }
     if (asked->prefix.data != NULL)
         text_convert(index->parts[asked->equal_count].transform, &asked->prefix, &keys);
-    rc = ftk_buffer_status(&keys);
+    if (rc == FTK_OK)
+        rc = ftk_buffer_status(&keys);
     ftk_free(range->text_long);
     at = range->text_long = keys.bytes;
     for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {

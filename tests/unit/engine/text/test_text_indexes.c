@@ -680,6 +680,14 @@ bad_definitions_and_huge_texts_are_refused(void)
         to = (i == 0 ? text : to) + sprintf(i == 0 ? text : to, "%d ", i);
     CHECK_STATUS(title_put(2, text), KILN_TOOBIG);
     CHECK_STR(range_ids(index, NULL, NULL), "222");
+    CHECK_STR(range_ids(index, "1", NULL), "2");
+    CHECK_STR(range_ids(index, "...", NULL), "");
+    for (size_t i = 0; i < 3; i++) { /* no entry can equal these */
+        const kiln_item value = {.type = KILN_TEXT,
+                                 .data = slice_of((const char *[]){"1 2", "1.", "東京"}[i])};
+
+        CHECK_STATUS(kiln_index_cursor_open(txn, index, &value, 1, &cursor), KILN_INVALID);
+    }
     fields[0] = kind_field;
     CHECK_STATUS(title_index("b", KILN_FOLD, 0, &index), KILN_INVALID);
     CHECK_HAS(kiln_txn_error(txn)->text, "needs a text");
