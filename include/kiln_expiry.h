@@ -25,14 +25,14 @@ extern "C" {
  * transaction.  Field 0 turns expiry off.
  *
  * A time is a KILN_DATETIME or an ISO 8601 text from 1901 on, or at least 100,000,000 seconds since
- * 1970.  A record without a time never expires, and one with several expires by the earliest.  The
+ * 1970.  From 2008 to 2099, such a number may also count milli-, micro- or nanoseconds.
+ * A record without a time never expires, and one with several expires by the earliest.  The
  * container needs an index of its own that begins with the field and has all such records.  The
  * last such index cannot be dropped while expiry is on.
  *
  * Returns those of kiln_put, and:
  *   KILN_NOTFOUND  there is no such container or field
- *   KILN_INVALID   the field's type cannot hold a time, or the delay exceeds the limit; or
- *                  expiry by this field was off, and a record's time is in a smaller unit
+ *   KILN_INVALID   the field's type cannot hold a time, or the delay exceeds the limit
  *   KILN_STATE     there is no such index, or SQL has a delete trigger or foreign key for the table
  */
 KILN_API kiln_status kiln_container_expire(kiln_txn *txn, kiln_container container,
@@ -58,7 +58,7 @@ KILN_API kiln_status kiln_container_expiry(kiln_txn *txn, kiln_container contain
  *
  * *due_out gets the number of records that are due now.  *unreadable_out gets the number of those
  * that would never expire although the field has a value, because that is no time.  Examples are 0,
- * 20991231 and a time in milliseconds.
+ * 20991231 and 9999999999999.
  *
  * Returns those of kiln_get, and:
  *   KILN_NOTFOUND  there is no such container

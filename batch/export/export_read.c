@@ -13,7 +13,6 @@
 #include "batch/export/export_format.h"
 #include "batch/export/export_frames.h"
 #include "batch/export/export_sql.h"
-#include "engine/records/expiry/expiry_delegate.h"
 #include "ftk/mem.h"
 #include "internal/kiln_frontend.h"
 #include "kiln_expiry.h"
@@ -463,8 +462,6 @@ expiry_read(struct import *import, const char *name)
         is_imported |= all[i].number == container;
     if (!is_imported || import->frames.version < EXPORT_VERSION_SETTINGS)
         FTK_TRY(export_frames_malformed(&import->frames, "an entry for expiry is out of place"));
-    /* This detour skips the check for times in milliseconds, so that every export imports. */
-    FTK_TRY(expiry_delegate(import->txn, container, field, seconds));
     rc = kiln_container_expire(import->txn, container, field, seconds);
 out:
     return rc;

@@ -75,18 +75,23 @@ class Expiry(Case):
         self.assertEqual(expiry_of(db, "u"), kiln.Expiry("seen", 2 * HOUR))
         db.sql("ALTER TABLE u EXPIRE OFF; DROP INDEX by_at0; DROP TABLE t1")
 
-    def test_times_in_a_smaller_unit_are_refused(self):
+    def test_times_in_a_smaller_unit(self):
         db, now = self.enterContext(kiln.open("db")), int(time.time())
+        never = [10 ** 12, 9999999999999, 10 ** 15, 10 ** 18, 1 << 60, 1 << 62]
+        due, early = ([(now + offset) * 1000 ** n for n in range(4)] for offset in (-3609, -9))
         for i, (kind, order) in enumerate((("INTEGER", ""), ("REAL", "DESC"), ("", ""))):
-            db.sql(f"CREATE TABLE t{i}(at {kind}); CREATE INDEX by_at{i} ON t{i}(at {order})")
-            db.sql(f"INSERT INTO t{i} VALUES (9999999999999), (1000000000000), (1 << 60)")  # never
-            db.sql(f"ALTER TABLE t{i} EXPIRE at")
-            for unit, digits in ("nanoseconds", 9), ("microseconds", 6), ("milliseconds", 3):
-                db.sql(f"INSERT INTO t{i} VALUES ({now * 10 ** digits})")
-                db.sql(f"ALTER TABLE t{i} EXPIRE at AFTER {digits}")  # it is on already
-                with self.assertRaisesRegex(kiln.InvalidError, unit):
-                    db.sql(f"ALTER TABLE t{i} EXPIRE OFF; ALTER TABLE t{i} EXPIRE at")
-                self.assertEqual(expiry_of(db, f"t{i}").field, "at")
+            db.sql(f"CREATE TABLE t{i}(n, at {kind}); CREATE INDEX by_at{i} ON t{i}(at {order})")
+            db.sql(f"ALTER TABLE t{i} EXPIRE at AFTER 1 HOURS")
+            with db.write() as txn:
+                for n, at in enumerate(never + early + due):
+                    txn.sql(f"INSERT INTO t{i} VALUES (?, ?)", (n, at))
+        for i in range(3):
+            def kept():
+                return [n for n, in db.sql(f"SELECT n FROM t{i} ORDER BY n")]
+            deadline = time.monotonic() + 60
+            while len(kept()) > len(never + early) and time.monotonic() < deadline:
+                time.sleep(0.05)
+            self.assertEqual(kept(), list(range(len(never + early))))
 
     def test_counts(self):
         address, peer = free_addresses(2)
@@ -98,7 +103,7 @@ class Expiry(Case):
                 client.sql("CREATE TABLE t(at)")
                 for _ in range(8):
                     client.sql("INSERT INTO t VALUES (1e9), (unixepoch() - 9000), (unixepoch() - 9)"
-                               ", (NULL), (unixepoch() * 1000), ('yesterday'), ('1/2/2026')")
+                               ", (NULL), (9999999999999), ('yesterday'), ('1/2/2026')")
                 self.assertEqual(client.split(Batch().operation("EXPIRYCOUNT", "t", "at", 3600)),
                                  [[16, 24]])
                 self.assertRaises(kiln.NotFoundError, client.split,

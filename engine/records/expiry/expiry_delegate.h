@@ -11,7 +11,7 @@
 #include "ftk/status.h"
 #include "kiln_expiry.h"
 
-/* As kiln_container_expire, but delegated.  It accepts times in milliseconds. */
+/* As kiln_container_expire, but delegated. */
 ftk_status expiry_delegate(kiln_txn *txn, kiln_container container, kiln_field field,
                            uint64_t after_seconds);
 /* The ids of up to `capacity` due records, ascending and distinct.  They are the oldest ones.  A

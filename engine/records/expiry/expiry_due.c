@@ -16,6 +16,10 @@
 /* A smaller number than SECONDS_MIN is more likely a date such as 20991231, or 0 for "never". */
 #define SECONDS_MIN INT64_C(100000000)    /* 1973-03-03 */
 #define SECONDS_MAX INT64_C(253402300800) /* the end of the year 9999 */
+/* A number in a smaller unit counts only from 2008 to 2099.  That leaves out the usual numbers for
+ * "never", such as 10^12, 2^60 and 9999999999999. */
+#define FINE_SECONDS_MIN INT64_C(1200000000)
+#define FINE_SECONDS_MAX INT64_C(4100000000)
 #define DAY_SECONDS INT64_C(86400)
 #define JULIAN_1970 2440587.5
 #define JULIAN_OF(seconds) (JULIAN_1970 + (double)(seconds) / DAY_SECONDS)
@@ -28,6 +32,16 @@
 /* Texts with different zones are not in the order of their times.  So a scan ends only after this
  * many that are not due. */
 enum { EARLY_MAX = 1024 };
+
+/* The units of a number since 1970, with their plausible times in seconds.  They do not overlap. */
+static const struct unit {
+    int64_t per_second, seconds_min, seconds_max;
+} units[] = {{1, SECONDS_MIN, SECONDS_MAX},
+             {1000, FINE_SECONDS_MIN, FINE_SECONDS_MAX},
+             {1000000, FINE_SECONDS_MIN, FINE_SECONDS_MAX},
+             {1000000000, FINE_SECONDS_MIN, FINE_SECONDS_MAX}};
+
+enum { UNIT_COUNT = sizeof(units) / sizeof(*units) };
 
 struct scan {
     kiln_txn *txn;
@@ -72,8 +86,12 @@ number_verdict(double number, uint8_t field_type, int64_t cutoff_us)
     const double cutoff = (double)cutoff_us / EXPIRY_SECOND;
     const bool is_julian = number >= JULIAN_OF(SECONDS_MIN) && number <= JULIAN_OF(SECONDS_MAX);
 
-    if (number >= SECONDS_MIN && number <= SECONDS_MAX)
-        return number <= cutoff ? DUE : EARLY;
+    for (const struct unit *unit = units; unit < units + UNIT_COUNT; unit++) {
+        const double seconds = number / (double)unit->per_second;
+
+        if (seconds >= (double)unit->seconds_min && seconds <= (double)unit->seconds_max)
+            return seconds <= cutoff ? DUE : EARLY;
+    }
     if (is_julian && field_type != KILN_INT)
         return number <= JULIAN_OF(cutoff) ? DUE : EARLY;
     return NO_TIME;
@@ -152,16 +170,38 @@ dates_scan(const struct scan *scan)
 }
 
 static ftk_status
+reals_scan(const struct scan *scan, double low, double high)
+{
+    return range_scan(scan, (kiln_item){.type = KILN_DOUBLE, .real = low},
+                      (kiln_item){.type = KILN_DOUBLE, .real = high});
+}
+
+static ftk_status
+unit_scan(const struct scan *scan, const struct unit *unit)
+{
+    const int64_t last_us = unit->seconds_max * EXPIRY_SECOND;
+    const int64_t cutoff_us = scan->cutoff_us < last_us ? scan->cutoff_us : last_us;
+    const double seconds = (double)cutoff_us / EXPIRY_SECOND;
+    const double high = seconds * (double)unit->per_second;
+    const int64_t low = unit->seconds_min * unit->per_second;
+
+    if (seconds < (double)unit->seconds_min)
+        return FTK_OK;
+    if (scan->index->parts[0].type == KILN_INT)
+        return integers_scan(scan, KILN_INT, low, (int64_t)high);
+    return reals_scan(scan, (double)low, high);
+}
+
+static ftk_status
 numbers_scan(const struct scan *scan)
 {
-    const double seconds = (double)scan->cutoff_us / EXPIRY_SECOND;
-    const double ranges[][2] = {{JULIAN_OF(SECONDS_MIN), JULIAN_OF(seconds)},
-                                {SECONDS_MIN, seconds}};
     ftk_status rc = FTK_OK;
 
-    for (size_t i = 0; i < sizeof(ranges) / sizeof(*ranges) && rc == FTK_OK; i++)
-        rc = range_scan(scan, (kiln_item){.type = KILN_DOUBLE, .real = ranges[i][0]},
-                        (kiln_item){.type = KILN_DOUBLE, .real = ranges[i][1]});
+    if (scan->index->parts[0].type != KILN_INT)
+        rc = reals_scan(scan, JULIAN_OF(SECONDS_MIN),
+                        JULIAN_OF((double)scan->cutoff_us / EXPIRY_SECOND));
+    for (size_t i = 0; i < UNIT_COUNT && rc == FTK_OK; i++)
+        rc = unit_scan(scan, &units[i]);
     return rc;
 }
 
@@ -227,9 +267,7 @@ expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us
 
     if (type == KILN_DATETIME || type == KILN_ANY)
         FTK_TRY(dates_scan(&scan));
-    if (type == KILN_INT)
-        FTK_TRY(integers_scan(&scan, KILN_INT, SECONDS_MIN, seconds_of(scan.cutoff_us)));
-    if (type == KILN_DOUBLE || type == KILN_ANY)
+    if (type == KILN_INT || type == KILN_DOUBLE || type == KILN_ANY)
         FTK_TRY(numbers_scan(&scan));
     if (type == KILN_TEXT || type == KILN_ANY)
         FTK_TRY(texts_scan(&scan));
@@ -305,57 +343,6 @@ out:
     kiln_record_cursor_close(cursor);
     record_release(&record);
     return extension_answer(txn, rc);
-}
-
-/* ---- times in another unit ---- */
-
-/* FTK_NOTFOUND unless the index has a number in the years 2008 to 2099, at this many a second.
- * The range excludes the usual numbers for "never", such as 10^12, 2^60 and 9999999999999. */
-static ftk_status
-unit_find(kiln_txn *txn, const struct dict_index *index, int64_t per_second, uint64_t *id_out)
-{
-    kiln_item bounds[] = {{.type = KILN_INT, .integer = INT64_C(1200000000) * per_second},
-                          {.type = KILN_INT, .integer = INT64_C(4100000000) * per_second}};
-    const kiln_index_range range = {
-        .size = sizeof(range), .low = bounds, .high = bounds + 1, .low_count = 1, .high_count = 1};
-    kiln_index_cursor *cursor = NULL;
-    ftk_status rc;
-
-    for (int i = 0; i < 2 && index->parts[0].type == KILN_DOUBLE; i++)
-        bounds[i] = (kiln_item){.type = KILN_DOUBLE, .real = (double)bounds[i].integer};
-    FTK_TRY(kiln_index_cursor_open_range(txn, index->number, &range, &cursor));
-    rc = kiln_index_cursor_next(cursor, id_out, NULL, NULL, 0);
-out:
-    kiln_index_cursor_close(cursor);
-    return rc;
-}
-
-ftk_status
-expiry__unit_check(struct records_txn *state, const struct expiry_setting *setting)
-{
-    static const char *const units[] = {"milliseconds", "microseconds", "nanoseconds"};
-    const struct dict_index *index = expiry_index(state->dict, setting);
-    const uint8_t type = index != NULL ? index->parts[0].type : 0;
-    int64_t per_second = 1;
-    uint64_t id;
-
-    if (type != KILN_INT && type != KILN_DOUBLE && type != KILN_ANY)
-        return FTK_OK;
-    for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
-        per_second *= 1000;
-        const ftk_status rc = unit_find(state->txn, index, per_second, &id);
-
-        if (rc == FTK_OK)
-            return FTK_FAIL(FTK_INVALID,
-                            "cannot expire by field '%.60s': record %llu seems to have a time in "
-                            "%s, which would never expire; store seconds since 1970, a date-time "
-                            "or ISO 8601 text",
-                            dict_field_name(state->dict, setting->field), (unsigned long long)id,
-                            units[i]);
-        if (rc != FTK_NOTFOUND)
-            return rc;
-    }
-    return FTK_OK;
 }
 
 /* ---- for a caller that deletes ---- */

@@ -53,8 +53,6 @@ ftk_status expiry__list(kiln_txn *txn, const struct expiry_setting *setting, int
                         struct expiry_list *list);
 ftk_status expiry__is_due(kiln_txn *txn, const struct expiry_setting *setting, int64_t now_us,
                           uint64_t id, kiln_record *scratch, bool *due_out);
-/* FTK_INVALID if the setting's index has a time in milliseconds or a smaller unit. */
-ftk_status expiry__unit_check(struct records_txn *state, const struct expiry_setting *setting);
 
 /* ---- expiry_sql.c ---- */
 

@@ -96,17 +96,10 @@ setting_set(kiln_txn *txn, struct expiry_setting setting)
     if (setting.field != 0)
         FTK_TRY(setting_check(change.state, &setting, container->name));
     rc = expiry_setting_get(txn, setting.container, &old);
-    if (rc == FTK_NOTFOUND && setting.field == 0) {
+    if (rc == FTK_NOTFOUND && setting.field == 0)
         rc = FTK_OK;
-        goto out;
-    }
-    const bool has_new_field = rc != FTK_OK || old.field != setting.field;
-
-    /* A partition must accept what its cluster has decided. */
-    if (has_new_field && setting.field != 0 && !setting.delegated)
-        FTK_TRY(expiry__unit_check(change.state, &setting));
-    if (has_new_field || old.after_seconds != setting.after_seconds ||
-        old.delegated != setting.delegated)
+    else if (rc != FTK_OK || old.field != setting.field ||
+             old.after_seconds != setting.after_seconds || old.delegated != setting.delegated)
         rc = records_define(change.state, setting_define, &change);
 out:
     return extension_change_answer(txn, rc);

@@ -62,12 +62,7 @@ run 0 index drop db by_at
 # ---- times that it cannot read
 run 0 sql odd --create "CREATE TABLE sessions(at); CREATE INDEX by_at ON sessions(at);
     CREATE TABLE other(at, CONSTRAINT \"EXPIRE at\"); INSERT INTO sessions VALUES (NULL), (1e9),
-    (9e9), (1600000000000), ('1600000000'), ('2020-09-13 12:26:40.5 +0000 UTC'), ('2020-09-13')"
-run 1 expire odd sessions at --background
-says err.txt 'milliseconds'
-run 1 sql odd 'ALTER TABLE sessions EXPIRE at'
-says err.txt 'milliseconds'
-run 0 sql odd 'UPDATE sessions SET at = 9999999999999 WHERE at = 1600000000000'
+    (9e9), (9999999999999), ('1600000000'), ('2020-09-13 12:26:40.5 +0000 UTC'), ('2020-09-13')"
 run 0 expire odd sessions at --background
 prints out.txt 'sessions: 2 due, 3 with an unreadable time'
 says err.txt "cannot read the time of 3 records of 'sessions'"
@@ -84,14 +79,6 @@ run 0 expire inspected --now
 has inspected 7
 run 0 expire odd --now
 has odd 5
-
-# ---- an import keeps the setting, also for times in milliseconds that came after it
-run 0 sql odd 'INSERT INTO sessions VALUES (1600000000000)'
-run 0 export odd
-mv out.txt odd.export
-run 0 import odd_copy odd.export
-run 0 expire odd_copy sessions
-prints out.txt $'sessions\tat\t0s'
 
 # ---- a database that was last open in 2001, on another machine: one record was due, and one more is now
 mkdir -p old/rfl
