@@ -54,17 +54,19 @@ bench-patterns:
 	@mkdir -p '$(BUILD)/tmp'
 	@TMPDIR='$(abspath $(BUILD))/tmp' '$(PATTERNS)' $(BENCH_ARGS)
 
-# A get through the client on a directory, and through kiln.h.  BENCH_ARGS: gets, rounds.
+# Programs of bench-interfaces.  They are linked with the shared libraries, as a user's program is.
 CLIENTBENCH := $(BUILD)/tests/bench/client/clientbench
+VISITBENCH  := $(BUILD)/tests/bench/client/visitbench
 $(CLIENTBENCH): $(call obj,tests/bench/client/clientbench.c) $(BUILD)/lib/libkiln-client.so $(BUILD)/lib/libkiln.so
+$(CLIENTBENCH): BENCH_LIBS = -lkiln-client -lkiln
+$(VISITBENCH): $(call obj,tests/bench/client/visitbench.c) $(BUILD)/lib/libkiln.so
+$(VISITBENCH): BENCH_LIBS = -lkiln -lsqlite3
+$(CLIENTBENCH) $(VISITBENCH):
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -o $@ $< $(LDFLAGS_ALL) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' -lkiln-client -lkiln
-build-tests: $(CLIENTBENCH)
-.PHONY: bench-client
-bench-client: $(CLIENTBENCH)
-	@directory=$$(mktemp -d '$(abspath $(BUILD))/clientbench.XXXXXX') || exit; \
-	'$(CLIENTBENCH)' "$$directory" $(BENCH_ARGS); rc=$$?; rm -rf "$$directory"; exit $$rc
+	$(Q)$(CC) -o $@ $(filter %.o,$^) $(LDFLAGS_ALL) -L$(BUILD)/lib -Wl,-rpath,'$(abspath $(BUILD))/lib' $(BENCH_LIBS)
+build-tests: $(CLIENTBENCH) $(VISITBENCH)
+tests/bench/python/test_startbench.sh.run: $(VISITBENCH)
 
 # SQL against native SQLite tables: tests/bench/sql/README.md.
 SQLBENCH := $(BUILD)/tests/bench/sql/sqlbench
@@ -81,25 +83,30 @@ WITH_SQLITE   = $(if $(SQLITE_PREFIX),$(if $(wildcard $(SQLITE_PREFIX)/lib/libsq
                 LD_LIBRARY_PATH='$(abspath $(SQLITE_PREFIX))/lib', \
                 $(error SQLITE_PREFIX: there is no $(SQLITE_PREFIX)/lib/libsqlite3.so.0)))
 PYBENCH       = KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' $(WITH_SQLITE) $(BENCH_PYTHON) -B
-.PHONY: bench-python bench-connect bench-site bench-tpcc bench-servers bench-python-programs
-.PHONY: bench-shapes bench-calls bench-interfaces
+.PHONY: bench-site bench-tpcc bench-servers bench-python-programs
+.PHONY: bench-shapes bench-interfaces
 bench-python-programs:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh python3 python3-pandas
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so sql python
 	@mkdir -p '$(BUILD)/tmp'
-bench-python: bench-python-programs
-	@$(PYBENCH) tests/bench/python/driverbench.py $(BENCH_ARGS)
 bench-shapes: bench-python-programs
 	@$(PYBENCH) tests/bench/python/shapebench.py $(BENCH_ARGS)
-bench-calls: bench-python-programs
-	@sh mk/deps.sh python3-lmdb
-	@$(PYBENCH) tests/bench/python/callbench.py $(BENCH_ARGS)
-# One after the other, so that none disturbs another's measurement.
-bench-interfaces:
-	@for each in calls python connect node; do $(MAKE) --no-print-directory bench-$$each || exit; done
-bench-connect: bench-python-programs
-	@$(PYBENCH) tests/bench/python/connectbench.py $(BENCH_ARGS)
+
+# The calls of each interface.  PARTS selects some, which run in turn; BENCH_ARGS is for a single one.
+PARTS ?= start connect keys sql node client
+INTERFACE_start   = $(PYBENCH) tests/bench/python/startbench.py
+INTERFACE_connect = $(PYBENCH) tests/bench/python/connectbench.py
+INTERFACE_keys    = $(PYBENCH) tests/bench/python/callbench.py
+INTERFACE_sql     = $(PYBENCH) tests/bench/python/driverbench.py
+INTERFACE_node    = KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash tests/bench/node/nodebench.sh
+INTERFACE_client  = '$(CLIENTBENCH)' "$$directory"
+bench-interfaces: bench-python-programs
+	@sh mk/deps.sh python3-lmdb sqlite3
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln $(CLIENTBENCH) $(VISITBENCH) $(NODE_ADDON)
+	@directory=$$(mktemp -d '$(abspath $(BUILD))/clientbench.XXXXXX') || exit; trap 'rm -rf "$$directory"' EXIT; \
+	$(foreach part,$(PARTS),$(or $(INTERFACE_$(part)),$(error PARTS: there is no part $(part))) $(BENCH_ARGS) &&) true
+
 bench-site: bench-python-programs
 	@sh mk/deps.sh python3-django gunicorn
 	@$(PYBENCH) tests/bench/python/sitebench.py $(BENCH_ARGS)

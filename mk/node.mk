@@ -41,7 +41,3 @@ install-node: all
 uninstall: uninstall-node
 uninstall-node:
 	rm -f '$(DESTDIR)$(LIBDIR)/$(notdir $(NODE_ADDON))'
-
-.PHONY: bench-node
-bench-node: $(NODE_ADDON) $(patsubst %,$(BUILD)/lib/%.so,libkiln libkiln-sql libkiln-client)
-	@KILN_SRC='$(CURDIR)' KILN_BUILD='$(abspath $(BUILD))' bash tests/bench/node/nodebench.sh $(BENCH_ARGS)

@@ -296,6 +296,18 @@ SECTIONS = {
                 ("key-small-get_alone", "a transaction for one get"),
                 ("record-small-add", "add of a record"),
                 ("record-small-scan", "scan of records"))}}}),
+    "start": Section(
+        ["tests/bench/python/startbench.py"],
+        {"CPU time|kiln|SQLite|lead": {
+            title: line(f"start-{name} # # ", amounts("ms", 0.001)) for name, title in (
+                ("c-read", "C: open, get and close"),
+                ("c-read-shared", "the same with `KILN_SHARED`"),
+                ("c-write", "C: open, put and close"),
+                ("c-memory", "the same in memory"),
+                ("dbapi-memory", "DB-API: a table with one row in memory"),
+                ("import", "a Python process that imports the package"),
+                ("command-version", "the command's `--version`"),
+                ("command-select", "the command with one SELECT"))}}),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
         {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead|in the worst round": {
