@@ -38,6 +38,7 @@ load() {
 
 # The stops write checkpoints, so the next load compacts the log past the third node.
 lagging_replica_is_reported() {
+    soon status_is 0 0 '3 of 3 voters work' # or else the other database needs a snapshot too
     node_stop 2
     load shop
     load shop
