@@ -71,10 +71,12 @@ def command_select(engine: str, count: int) -> float:
 
 
 ROWS: dict[str, tuple[Callable[[str, int], float], int]] = {
-    **{"-".join(["c", *words.split()]): (functools.partial(visits, "db", words.removeprefix("read")),
-                                         100 if "write" in words else 500)
-       for words in ("read", "read shared", "read unmonitored",
-                     "write", "write shared", "write unmonitored")},
+    "c-read": (functools.partial(visits, "db", ""), 500),
+    "c-read-shared": (functools.partial(visits, "db", "shared"), 500),
+    "c-read-unmonitored": (functools.partial(visits, "db", "unmonitored"), 500),
+    "c-write": (functools.partial(visits, "db", "write"), 100),
+    "c-write-shared": (functools.partial(visits, "db", "write shared"), 100),
+    "c-write-unmonitored": (functools.partial(visits, "db", "write unmonitored"), 100),
     "c-memory": (functools.partial(visits, ":memory:", "write"), 1000),
     "dbapi-memory": (in_memory, 300),
     "import": (imports, 15),
