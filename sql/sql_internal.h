@@ -171,9 +171,12 @@ struct sql_object {
                        marked; see sql/read/sql_foreign.h */
 };
 
+/* The outermost statement that stores rows.  For CREATE TABLE AS, every value is a copy. */
+enum sql_copier { SQL_COPIER_NONE, SQL_COPIER_WRITE, SQL_COPIER_CREATE_TABLE };
+
 /* The shapes of the texts that a write has read; see sql/write/sql_copies.h. */
 struct sql_copies {
-    bool is_noting;  /* a write is running */
+    enum sql_copier copier;
     uint64_t *slots; /* a hash table; each has a hash, with its shapes in the lowest bits */
     size_t count, capacity;
 };
@@ -186,7 +189,7 @@ struct sql_items {
 /*
  * What the session's kiln transaction is.  sql_transaction.c asserts what holds in each state.
  *
- *      FREE --- a read inside BEGIN ---> PINNED --- a write ---> WRITER
+ *      FREE --- a read inside BEGIN ---> PINNED --- a write ---> WRITER --- a change ---> CHANGED
  *       +--- a write ---------------------------------------------^
  *       +--- kiln_sql_use ---> EXTERNAL
  *
@@ -196,17 +199,61 @@ enum sql_txn_state {
     SQL_TXN_FREE,    /* there is none, or a reader that ends with its last cursor */
     SQL_TXN_PINNED,  /* a reader from which SQLite's transaction has read */
     SQL_TXN_WRITER,  /* a writer of the session's own */
+    SQL_TXN_CHANGED, /* such a writer after sql_before_write */
     SQL_TXN_EXTERNAL /* the program's */
+};
+
+/*
+ * Whether SQLite reports the end of its transaction to the session.
+ *
+ *      APART --- BEGIN ---> BEGUN --- xBegin ---> JOINED --- DDL ---> DEFINED
+ *        +--- xBegin -------------------------------^
+ *
+ * The end of SQLite's transaction leads back to APART.
+ */
+enum sql_join_state {
+    SQL_JOIN_APART,
+    SQL_JOIN_BEGUN,  /* still apart, and nothing can roll back to the start of the transaction */
+    SQL_JOIN_JOINED, /* SQLite will report its savepoints and its end */
+    SQL_JOIN_DEFINED /* likewise, and a rollback may change the schema */
+};
+
+/* The state of the connection's copies of the stored views, and of its temporary objects. */
+enum sql_views_state {
+    SQL_VIEWS_UNCHECKED,   /* sql_views_install must compare them with the schema */
+    SQL_VIEWS_UNCOMMITTED, /* likewise until the next commit, because a rollback may change them */
+    SQL_VIEWS_CURRENT      /* they are right, and no rollback can remove them */
 };
 
 /* What PRAGMA synchronous has asked for.  Rare syncs are KILN_OS, and need SQLite's defaults. */
 enum sql_syncing { SQL_SYNCS_AS_OPENED, SQL_SYNCS_RARELY, SQL_SYNCS_FULLY };
 
+/* What the user has chosen with pragmas.  SQLite keeps the other settings. */
+struct sql_session_settings {
+    bool sqlite_defaults; /* the dialect; false: kiln's */
+    enum sql_syncing syncing;
+    enum sql_references foreign_keys;
+    bool omits_free_pages; /* from page_count, after PRAGMA auto_vacuum = FULL */
+};
+
 /* Is a row of a load being inserted?  sql_load_calls.isolate describes an isolated one. */
 enum sql_loading { SQL_LOADS_NOTHING, SQL_LOADS_ROW, SQL_LOADS_ISOLATED_ROW };
 
-/* Objects that SQLite itself stores, and whose names may hide a table of kiln. */
-enum { SQL_NATIVE_TEMP = 1, SQL_NATIVE_ATTACHED = 2, SQL_NATIVE_STATISTICS = 4 };
+/* What a session has met.  Each enables work that other sessions skip, and is never cleared. */
+enum sql_seen {
+    /* Objects that SQLite itself stores, and whose names may hide a table of kiln. */
+    SQL_SEEN_TEMP = 1 << 0,
+    SQL_SEEN_ATTACHED = 1 << 1,
+    SQL_SEEN_STATISTICS = 1 << 2,
+    SQL_SEEN_NATIVE_NAMES = SQL_SEEN_TEMP | SQL_SEEN_ATTACHED | SQL_SEEN_STATISTICS,
+
+    SQL_SEEN_VIEW = 1 << 3,       /* a stored view, or a temporary view or trigger */
+    SQL_SEEN_INDEX_HINT = 1 << 4, /* NOT INDEXED or INDEXED BY */
+    SQL_SEEN_QUERY_ONLY = 1 << 5, /* that pragma */
+    SQL_SEEN_TAGS = 1 << 6,       /* see sql_tags_are_needed */
+    SQL_SEEN_ENCRYPTION = 1 << 7, /* a program's own connection reads an encrypted database */
+    SQL_SEEN_NEAR_TIMES = 1 << 8  /* a column with lacks_far_times */
+};
 
 /* The calls that lead up to a higher floor (README.md).  Each stands for the function or module
  * whose name has sql_ in front. */
@@ -244,25 +291,19 @@ struct kiln_sql {
     kiln_sql_options options;
     uint32_t references;
     bool owns_sqlite;
-    bool needs_temp_in_memory;       /* the program's own connection reads an encrypted database */
     void (*db_release)(kiln_db *db); /* may be NULL */
     const char *partition;           /* see sql_partition_use; NULL: the database is none */
     const struct sql_remote *remote; /* NULL: the database has all records */
-    bool sqlite_defaults;            /* the dialect; false: kiln's */
-    enum sql_syncing syncing;
-    enum sql_references foreign_keys;
+    struct sql_session_settings settings;
+    uint32_t seen;         /* a set of enum sql_seen */
     kiln_record *unstored; /* if set, an inserted row is copied here, and is not stored */
     enum sql_loading loading;
-    bool has_query_only;   /* a statement has named that pragma */
-    bool omits_free_pages; /* from page_count, after PRAGMA auto_vacuum = FULL */
 
     /* sql_transaction.c */
     kiln_txn *txn; /* NULL: none */
     enum sql_txn_state txn_state;
-    bool joined;  /* SQLite will report the end of its transaction */
-    bool no_base; /* nothing can roll back to the start of SQLite's transaction */
-    bool doomed;  /* a failed statement could not be undone, so the transaction must not commit */
-    bool defined; /* this transaction has run DDL */
+    enum sql_join_state join_state;
+    bool doomed; /* a failed statement could not be undone, so the transaction must not commit */
     kiln_container *reads; /* while it is pinned: those whose rows it has read; 0 is any */
     uint32_t read_count, read_capacity;
     uint32_t cursor_count;
@@ -291,12 +332,9 @@ struct kiln_sql {
     bool has_partial_tables;   /* some table may be partial, or full */
     bool has_numbered_names;   /* a table's name ends with the number of its container */
     sqlite3 *checker;          /* an empty shadow; opened on demand */
-    uint8_t native_names;      /* the SQL_NATIVE_* that the connection has had */
     uint32_t view_hazards;     /* those that any view has had */
-    bool has_index_hints;      /* a statement or a view has had NOT INDEXED or INDEXED BY */
     bool has_outgrown_plans;   /* a table has far more rows than when a statement was compiled */
     bool may_add_types;        /* the text in hand may run after a write of the same statement */
-    bool keeps_where;          /* of a client: the partitions correct that for widened columns */
     uint64_t converting_plans; /* grows with each plan that reads a column that converts */
     uint64_t flexible_plans;   /* likewise for a flexible table */
     bool has_plain_parameters; /* none of the statement's will be 'true' or 'false' */
@@ -306,12 +344,10 @@ struct kiln_sql {
     struct sql_object **objects;     /* the views and triggers, in the order of creation */
     uint32_t object_count, object_capacity;
     struct sql_object_index *object_index; /* of all objects; may be NULL */
-    bool redefined;                        /* the running DDL has changed the schema */
-    bool has_views;                        /* the connection has had a stored view, or needs one */
-    bool views_known;          /* it has the right ones, and no rollback can remove them */
+    uint64_t object_writes;                /* grows with each stored or deleted object */
+    enum sql_views_state views_state;
     uint64_t views_generation; /* the columns of its views are those of these tables */
     struct sql_views *views;   /* their copies; may be NULL */
-    bool views_uncommitted;    /* a rollback may undo the last change of those */
     bool internal;             /* kiln itself is the author of the statement that is compiled */
     bool recompiles; /* the running statement has found a newer schema before it did anything */
 
@@ -335,10 +371,7 @@ struct kiln_sql {
     } functions;
 
     /* sql_shown_times.c */
-    struct {
-        bool are_excluded;   /* for some column */
-        uint64_t checked_id; /* that holds in the transaction with this id; 0: none */
-    } far_times;
+    uint64_t near_times_id; /* the transaction in which each lacks_far_times holds; 0: none */
 
     /* sql_stored.c, without a database */
     sql_stored_asker *stored_ask;
@@ -368,16 +401,13 @@ struct kiln_sql {
     bool running;         /* a statement is inside a step */
     uint8_t shapes;       /* the kiln_shapes that this step has read */
     struct sql_tags tags; /* of the current run */
-    bool needs_tags;      /* see sql_tags_are_needed */
     struct sql_copies copies;
-    bool copies_table;       /* CREATE TABLE AS is storing its rows */
     sqlite3_stmt *stepped;   /* NULL for DDL */
     sqlite3_stmt *innermost; /* in sql_step; it may be a trigger's or a foreign key's */
     uint64_t deadline_ns;    /* 0: none */
     atomic_bool interrupted;
     char (*savepoints)[SQL_NAME_BYTES]; /* none inside a BEGIN of the program */
     uint32_t savepoint_count, savepoint_capacity;
-    bool savepoint_begins; /* the running statement is outside a transaction */
 
     kiln_status status;
     int code;      /* SQLite's extended code; 0: it follows from the status */
@@ -392,7 +422,6 @@ struct kiln_sql {
 
     kiln_status (*commit)(void *context, kiln_txn *txn); /* see sql_commit_divert */
     void *commit_context;
-    bool has_changed; /* sql_before_write was called in this transaction */
 };
 
 static inline bool
@@ -402,9 +431,15 @@ sql_is_external(const kiln_sql *sql)
 }
 
 static inline bool
+sql_has_own_writer(const kiln_sql *sql)
+{
+    return sql->txn_state == SQL_TXN_WRITER || sql->txn_state == SQL_TXN_CHANGED;
+}
+
+static inline bool
 sql_may_write(const kiln_sql *sql)
 {
-    return sql->txn_state == SQL_TXN_WRITER || sql_is_external(sql);
+    return sql_has_own_writer(sql) || sql_is_external(sql);
 }
 
 /* Keeps or releases a reader.  Other transactions stay as they are. */
@@ -416,21 +451,29 @@ sql_pin(kiln_sql *sql, bool pins)
 }
 
 static inline bool
+sql_is_joined(const kiln_sql *sql)
+{
+    return sql->join_state == SQL_JOIN_JOINED || sql->join_state == SQL_JOIN_DEFINED;
+}
+
+/* Moves from one state to another.  In any other state it does nothing. */
+static inline void
+sql_join_move(kiln_sql *sql, enum sql_join_state from, enum sql_join_state to)
+{
+    if (sql->join_state == from)
+        sql->join_state = to;
+}
+
+static inline bool
+sql_has_seen(const kiln_sql *sql, enum sql_seen any)
+{
+    return (sql->seen & any) != 0;
+}
+
+static inline bool
 sql_has_native_names(const kiln_sql *sql)
 {
-    return sql->native_names != 0;
-}
-
-static inline bool
-sql_has_temp_names(const kiln_sql *sql)
-{
-    return (sql->native_names & SQL_NATIVE_TEMP) != 0;
-}
-
-static inline bool
-sql_has_attached(const kiln_sql *sql)
-{
-    return (sql->native_names & SQL_NATIVE_ATTACHED) != 0;
+    return sql_has_seen(sql, SQL_SEEN_NATIVE_NAMES);
 }
 
 /* For a kept statement that may read kiln's tables.  If SQLite compiles it again, xBestIndex needs
@@ -578,6 +621,9 @@ kiln_status sql_plans_tune(kiln_sql *sql, const char *text, char **text_out);
 #define SQL_STORED_FUNCTION "kiln$stored"
 /* Makes comparisons with kiln's own types convert.  *text_out is NULL if nothing changes. */
 kiln_status sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out);
+/* For a client.  With `keeps_where`, the partitions correct the WHERE for widened columns. */
+kiln_status sql_comparisons_correct_with(kiln_sql *sql, const char *text, bool keeps_where,
+                                         char **text_out);
 /* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
  * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
 bool sql_column_note(const struct sql_table *table, const struct sql_column *column,
@@ -678,8 +724,9 @@ kiln_status sql_attach_key_check(kiln_sql *sql, const char *text);
 /* ---- sql_savepoints.c ------------------------------------------------------------------------ */
 
 /* Before SAVEPOINT, RELEASE or ROLLBACK TO runs, and after it has succeeded. */
-kiln_status sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out);
-void sql_savepoint_note(kiln_sql *sql, const char *text);
+kiln_status sql_savepoint_prepare(kiln_sql *sql, const char *text, bool is_outermost,
+                                  bool *commits_out);
+void sql_savepoint_note(kiln_sql *sql, const char *text, bool is_outermost);
 
 /* ---- sql_transaction.c ----------------------------------------------------------------------- */
 
@@ -1077,7 +1124,7 @@ bool sql_has_file_defaults(const kiln_sql *sql);
 
 /* Runs `change` atomically in a writer, as a statement of its own. */
 kiln_status sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *context);
-/* Changes the dictionary if an object has been stored, and its stamp is still `stamp_before`. */
+/* Changes the dictionary if its stamp is still `stamp_before`. */
 kiln_status sql_dictionary_touch(kiln_sql *sql, uint64_t stamp_before);
 /* errors: KILN_INVALID (a table, view or index has this name, or it is reserved). */
 kiln_status sql_name_check(kiln_sql *sql, const char *name);

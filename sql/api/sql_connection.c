@@ -141,7 +141,10 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
 static int
 commit_note(void *session)
 {
-    ((kiln_sql *)session)->views_uncommitted = false;
+    kiln_sql *sql = session;
+
+    if (sql->views_state == SQL_VIEWS_UNCOMMITTED)
+        sql->views_state = SQL_VIEWS_UNCHECKED;
     return 0;
 }
 

@@ -287,9 +287,7 @@ sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *column
     SQL_TRY(bare_tables_set(sql, columns, count, tables, described));
     for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
         SQL_TRY(bare_view_correct(sql, view + at));
-    sql->keeps_where = keeps_where;
-    rc = sql_comparisons_correct(sql, text, text_out);
-    sql->keeps_where = false;
+    rc = sql_comparisons_correct_with(sql, text, keeps_where, text_out);
 out:
     sqlite3_free((void *)sql->tables);
     sql->tables = NULL;

@@ -74,9 +74,9 @@ sql_txn_return(kiln_sql *sql, bool has_written, kiln_status status)
         SQL_ASSERT(status != KILN_OK);
         return status;
     }
-    SQL_ASSERT(sql->txn != NULL && sql->joined);
+    SQL_ASSERT(sql->txn != NULL && sql_is_joined(sql));
     if (has_written) { /* the caller may have changed anything */
-        sql->defined = true;
+        sql->join_state = SQL_JOIN_DEFINED;
         sql->epoch++;
     }
     return has_written && status == KILN_OK ? status : sql_confirm(sql, status);

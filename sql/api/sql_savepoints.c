@@ -33,29 +33,28 @@ depth_of(const kiln_sql *sql, const char *text)
 }
 
 static bool
-keeps_names(const kiln_sql *sql)
+keeps_names(const kiln_sql *sql, bool is_outermost)
 {
-    return sql->savepoint_begins || sql->savepoint_count > 0 || sql_is_external(sql);
+    return is_outermost || sql->savepoint_count > 0 || sql_is_external(sql);
 }
 
 kiln_status
-sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
+sql_savepoint_prepare(kiln_sql *sql, const char *text, bool is_outermost, bool *commits_out)
 {
     const struct sql_token verb = sql_token_at(text);
 
-    sql->savepoint_begins = sqlite3_get_autocommit(sql->sqlite) != 0;
-    if (sql->savepoint_begins)
+    if (is_outermost)
         sql->savepoint_count = 0;
     *commits_out =
         !sql_is_external(sql) && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
-    if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql))
+    if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql, is_outermost))
         return KILN_OK;
     return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,
                     &sql->savepoint_capacity);
 }
 
 void
-sql_savepoint_note(kiln_sql *sql, const char *text)
+sql_savepoint_note(kiln_sql *sql, const char *text, bool is_outermost)
 {
     const struct sql_token verb = sql_token_at(text);
 
@@ -64,7 +63,7 @@ sql_savepoint_note(kiln_sql *sql, const char *text)
 
         if (depth > 0)
             sql->savepoint_count = depth - sql_token_is(verb, "RELEASE");
-    } else if (keeps_names(sql)) {
+    } else if (keeps_names(sql, is_outermost)) {
         SQL_ASSERT(sql->savepoint_count < sql->savepoint_capacity);
         char *name = sql->savepoints[sql->savepoint_count++];
 

@@ -79,10 +79,10 @@ kiln_sql_use(kiln_sql *sql, kiln_txn *txn)
         if (!sqlite3_get_autocommit(sql->sqlite))
             return rc;
         sql->txn_state = SQL_TXN_FREE;
-        sql->no_base = false;
+        sql_join_move(sql, SQL_JOIN_BEGUN, SQL_JOIN_APART);
         sql->txn = NULL;
         SQL_TRY(rc); /* a deferred foreign key has failed, and the statements are undone */
-    } else if (txn != NULL && (sql->joined || !sqlite3_get_autocommit(sql->sqlite))) {
+    } else if (txn != NULL && (sql_is_joined(sql) || !sqlite3_get_autocommit(sql->sqlite))) {
         SQL_TRY(sql_fail(sql, KILN_STATE, "the session has a transaction of its own"));
     }
     sql->epoch++;

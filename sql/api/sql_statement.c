@@ -216,7 +216,7 @@ sql_statement_compile(kiln_sql_statement *statement)
     for (bool again = true, is_first = true; again;) {
         if (statement->kind == PLAIN)
             SQL_TRY(sql_refresh(sql));
-        if (statement->kind == PLAIN && sql->sqlite_defaults)
+        if (statement->kind == PLAIN && sql->settings.sqlite_defaults)
             SQL_TRY(sql_paths_expect(sql, statement->text));
         const bool was_known = statement->kind == PLAIN && sql->stamp_known;
         uint64_t unconverted = sql->unconverted_parameters;
@@ -257,10 +257,10 @@ sql_statement_compile(kiln_sql_statement *statement)
     if (sql_token_is(first, "ATTACH") ||
         (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
         sql->stamp_known = false;
-    sql->has_query_only |=
-        sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only");
+    if (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only"))
+        sql->seen |= SQL_SEEN_QUERY_ONLY;
     if (sql_token_is(first, "ATTACH"))
-        sql->native_names |= SQL_NATIVE_ATTACHED;
+        sql->seen |= SQL_SEEN_ATTACHED;
     statement->direct = sql_statement_direct_new(statement);
 out:
     sql->naming = outer;

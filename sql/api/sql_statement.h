@@ -33,6 +33,7 @@ struct kiln_sql_statement {
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
+    bool is_outermost;    /* the run of such a statement has begun outside a transaction */
     bool changes_state;   /* it may change the session's kiln_sql_state */
     kiln_shapes shapes;   /* of the run */
     struct sql_tags tags; /* likewise */

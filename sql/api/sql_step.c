@@ -142,11 +142,13 @@ out:
 static bool
 needs_schema_check(const kiln_sql *sql, const kiln_sql_statement *statement)
 {
-    if (sql_is_external(sql) || sql->defined) /* a definition may have been rolled back */
+    if (sql_is_external(sql) || sql->join_state == SQL_JOIN_DEFINED)
+        return true; /* a definition may have been rolled back */
+    if (sql_has_seen(sql, SQL_SEEN_VIEW) ||
+        statement->original != NULL) /* the latter is a corrected text */
         return true;
-    if (sql->has_views || statement->original != NULL) /* the latter is a corrected text */
-        return true;
-    return sql_has_temp_names(sql) && !sql->stamp_known; /* a temporary table may now hide a name */
+    return sql_has_seen(sql, SQL_SEEN_TEMP) &&
+           !sql->stamp_known; /* a temporary table may now hide a name */
 }
 
 static kiln_status
@@ -194,8 +196,10 @@ run_begin(kiln_sql_statement *statement)
         SQL_TRY(query_renew(statement));
     bool commits =
         statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");
-    if (statement->names_savepoint)
-        SQL_TRY(sql_savepoint_prepare(sql, statement->text, &commits));
+    if (statement->names_savepoint) {
+        statement->is_outermost = sqlite3_get_autocommit(sql->sqlite) != 0;
+        SQL_TRY(sql_savepoint_prepare(sql, statement->text, statement->is_outermost, &commits));
+    }
     if (commits)
         rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
 out:
@@ -235,7 +239,7 @@ begin_finish(kiln_sql_statement *statement)
     kiln_sql *sql = statement->sql;
     kiln_status rc = KILN_OK;
 
-    sql->no_base = true;
+    sql_join_move(sql, SQL_JOIN_APART, SQL_JOIN_BEGUN);
     sql->savepoint_count = 0;
     if (statement->kind == BEGIN_IMMEDIATE) {
         SQL_TRY(sql_join(sql));
@@ -260,10 +264,10 @@ run_end(kiln_sql_statement *statement, int code, bool was_joined)
 
     sqlite3_reset(statement->compiled);
     /* After a RELEASE whose commit has failed, SQLite stays inside an empty transaction. */
-    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql->joined)
+    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql_is_joined(sql))
         (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
     if (rc == KILN_OK && statement->names_savepoint)
-        sql_savepoint_note(sql, statement->text);
+        sql_savepoint_note(sql, statement->text, statement->is_outermost);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */
@@ -347,7 +351,7 @@ static kiln_status
 row_step(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
-    bool first = statement->state == READY, joined = sql->joined;
+    bool first = statement->state == READY, joined = sql_is_joined(sql);
     int code = SQLITE_DONE;
     kiln_status rc = KILN_OK;
 
@@ -397,7 +401,8 @@ out:
     statement->state = FINISHED;
     if (rc != KILN_OK)
         sql_idle(sql);
-    sql->no_base &= !sqlite3_get_autocommit(sql->sqlite);
+    if (sqlite3_get_autocommit(sql->sqlite))
+        sql_join_move(sql, SQL_JOIN_BEGUN, SQL_JOIN_APART);
     if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
         return KILN_INVALID;
     return rc == KILN_OK ? KILN_NOTFOUND : rc;

@@ -113,7 +113,7 @@ sql_switches_update(kiln_sql *sql, const char *statement, uint32_t *switches_ino
     const kiln_datum *row;
     kiln_status rc;
 
-    if (bit == SQL_SWITCH_KEYS_ON && sql->foreign_keys != SQL_REFERENCES_DEFAULT) {
+    if (bit == SQL_SWITCH_KEYS_ON && sql->settings.foreign_keys != SQL_REFERENCES_DEFAULT) {
         *switches_inout &= ~(uint32_t)SQL_SWITCH_KEYS;
         *switches_inout |= sql_enforces_references(sql) ? SQL_SWITCH_KEYS_ON : SQL_SWITCH_KEYS_OFF;
     }

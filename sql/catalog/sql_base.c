@@ -26,7 +26,7 @@ sql_base_read(kiln_sql *base, kiln_txn **txn_out)
 {
     kiln_status rc = sql_join(base);
 
-    SQL_REQUIRE(base, !sqlite3_get_autocommit(base->sqlite) && base->txn_state != SQL_TXN_WRITER &&
+    SQL_REQUIRE(base, !sqlite3_get_autocommit(base->sqlite) && !sql_has_own_writer(base) &&
                           base->cursor_count == 0);
     sql_pin(base, false);
     sql_idle(base);
@@ -74,7 +74,7 @@ sql_base_store(kiln_sql *workspace, kiln_container container, uint64_t id,
     int64_t sequence;
     kiln_status rc;
 
-    SQL_REQUIRE(base, base->txn_state == SQL_TXN_WRITER && own != NULL && table != NULL &&
+    SQL_REQUIRE(base, sql_has_own_writer(base) && own != NULL && table != NULL &&
                           (existed || record != NULL));
     SQL_TRY(sql_before_write(base));
     base->epoch++;
@@ -114,7 +114,7 @@ sql_tables_named(const kiln_sql *sql, const char *text,
         else if (sqlite3_strnicmp(name, "kiln", 4) == 0 ||
                  sqlite3_strnicmp(name, "pragma_", 7) == 0 ||
                  sqlite3_stricmp(name, "sqlite_sequence") == 0 ||
-                 (sql->has_views && sql_object_find(sql, SQL_VIEW, name) != NULL))
+                 (sql_has_seen(sql, SQL_SEEN_VIEW) && sql_object_find(sql, SQL_VIEW, name) != NULL))
             visit(context, 0);
     }
 }

@@ -483,6 +483,15 @@ out:
     return rc;
 }
 
+/* After a change of the tables or objects. */
+static void
+generation_follow(kiln_sql *sql)
+{
+    if (sql->views_state == SQL_VIEWS_CURRENT)
+        sql->views_state = SQL_VIEWS_UNCHECKED;
+    sql_statements_expire(sql);
+}
+
 kiln_status
 sql_sync(kiln_sql *sql, bool *changed_out)
 {
@@ -504,8 +513,7 @@ sql_sync(kiln_sql *sql, bool *changed_out)
     sql->stamp_known = rc == KILN_OK;
     if (sql->generation == generation)
         goto out;
-    sql->views_known = false;
-    sql_statements_expire(sql);
+    generation_follow(sql);
     if (changed_out != NULL)
         *changed_out = true;
 out:
@@ -521,10 +529,8 @@ sql_tables_renew(kiln_sql *sql)
     for (size_t i = 0; i < sql->table_count && sql->depth == 0 && rc == KILN_OK; i++)
         if (sql->tables[i]->outdated)
             rc = table_renew(sql->tables[i]);
-    if (sql->generation != generation) {
-        sql->views_known = false;
-        sql_statements_expire(sql);
-    }
+    if (sql->generation != generation)
+        generation_follow(sql);
     return rc;
 }
 

@@ -163,7 +163,7 @@ has_triggers(const kiln_sql *sql)
     for (uint32_t i = 0; i < sql->object_count; i++)
         if (sql->objects[i]->type == SQL_TRIGGER)
             return true;
-    return sql_has_temp_names(sql);
+    return sql_has_seen(sql, SQL_SEEN_TEMP);
 }
 
 /* Is it the name of a listing or a function such as kiln_each, which can read any table? */

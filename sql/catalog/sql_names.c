@@ -137,7 +137,7 @@ sql_suggest(kiln_sql *sql, const char *text)
     struct nearest nearest = {.distance = SIZE_MAX};
 
     /* A program that was written for SQLite may compare the whole message. */
-    if (sql->sqlite_defaults || strstr(sql->message, "; the nearest name is ") != NULL)
+    if (sql->settings.sqlite_defaults || strstr(sql->message, "; the nearest name is ") != NULL)
         return;
     if (table != NULL) {
         nearest.unknown = strncmp(table, "main.", 5) == 0 ? table + 5 : table;

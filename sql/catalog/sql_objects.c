@@ -167,7 +167,7 @@ object_list(kiln_sql *sql, struct sql_object *object)
         sql->objects[at] = sql->objects[at - 1];
     sql->objects[at] = object;
     if (object->type == SQL_VIEW) {
-        sql->has_views = true;
+        sql->seen |= SQL_SEEN_VIEW;
         sql->view_hazards |= sql->upcalls->text_hazards(object->text, UINT32_MAX);
     }
 }
@@ -364,7 +364,7 @@ object_write(kiln_sql *sql, enum sql_object_type type, const char *name, const c
     struct note *note = &index->notes[index->note_count++];
     note->type = type;
     sqlite3_snprintf(sizeof(note->name), note->name, "%s", name);
-    sql->redefined = true;
+    sql->object_writes++;
     return row_put(sql, kinds[type], name, value, size);
 }
 

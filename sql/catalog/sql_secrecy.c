@@ -75,7 +75,7 @@ temp_is_in_memory(kiln_sql *sql)
 kiln_status
 sql_temp_store_check(kiln_sql *sql)
 {
-    if (!sql->needs_temp_in_memory || temp_is_in_memory(sql))
+    if (!sql_has_seen(sql, SQL_SEEN_ENCRYPTION) || temp_is_in_memory(sql))
         return KILN_OK;
     return sql_fail(sql, KILN_STATE,
                     "the database is encrypted, but this connection would write temporary data "
@@ -86,7 +86,7 @@ sql_temp_store_check(kiln_sql *sql)
 kiln_status
 sql_temp_store_set(kiln_sql *sql)
 {
-    sql->needs_temp_in_memory = true;
+    sql->seen |= SQL_SEEN_ENCRYPTION;
     if (sql_ask(sql, "SELECT sqlite_compileoption_used('TEMP_STORE=0')") > 0)
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "the database is encrypted, but this SQLite was built to write temporary "

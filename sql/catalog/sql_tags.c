@@ -110,14 +110,15 @@ sql_value_tag(kiln_sql *sql, const struct sql_column *column, const kiln_datum *
 {
     const bool is_widened = sql_column_is_widened(column);
 
-    if (!is_widened && !sql->copies.is_noting)
+    if (!is_widened && sql->copies.copier == SQL_COPIER_NONE)
         return KILN_OK;
     const enum sql_tag tag = tag_of_datum(value, is_json);
     const bool spells_array = tag == SQL_TAG_ARRAY || tag == SQL_TAG_ARRAY + 1;
 
     if (!is_widened && !spells_array)
         return KILN_OK;
-    if (spells_array && sql->copies.is_noting && !sql_copies_note(&sql->copies, value, is_json))
+    if (spells_array && sql->copies.copier != SQL_COPIER_NONE &&
+        !sql_copies_note(&sql->copies, value, is_json))
         return sql_no_memory(sql);
     return sql_tag_note(sql, column->name, tag, context);
 }
@@ -277,7 +278,7 @@ sql_tags_register_bare(kiln_sql *sql)
 bool
 sql_tags_are_needed(const kiln_sql *sql)
 {
-    return sql->needs_tags;
+    return sql_has_seen(sql, SQL_SEEN_TAGS);
 }
 
 bool

@@ -26,17 +26,18 @@ state_assert(const kiln_sql *sql)
 
     SQL_ASSERT(sql->txn != NULL || sql->txn_state == SQL_TXN_FREE ||
                sql->txn_state == SQL_TXN_EXTERNAL);
-    SQL_ASSERT(sql->owns_sqlite || sql->txn_state != SQL_TXN_WRITER);
+    SQL_ASSERT(sql->owns_sqlite || !sql_has_own_writer(sql));
     SQL_ASSERT(may_write || (sql->mark_count == 0 && !sql->guarded));
+    SQL_ASSERT(sql_is_joined(sql) || sql->mark_count == 0);
 }
 
 static void
 txn_set(kiln_sql *sql, kiln_txn *txn, enum sql_txn_state state)
 {
     SQL_ASSERT(sql->txn_state != SQL_TXN_EXTERNAL);
+    SQL_ASSERT(state == SQL_TXN_FREE || (state == SQL_TXN_WRITER && !sql_has_own_writer(sql)));
     sql->txn = txn;
     sql->txn_state = state;
-    sql->has_changed = false;
     sql->read_count = 0;
     sql->epoch++;
 }
@@ -58,7 +59,7 @@ sql_read(kiln_sql *sql)
 void
 sql_idle(kiln_sql *sql)
 {
-    const bool is_unclaimed = sql->txn_state == SQL_TXN_WRITER && !sql->joined;
+    const bool is_unclaimed = sql_has_own_writer(sql) && !sql_is_joined(sql);
 
     if (sql->txn == NULL || sql->cursor_count > 0)
         return;
@@ -74,7 +75,7 @@ sql_join(kiln_sql *sql)
 {
     static const char text[] = "DELETE FROM kiln_schema WHERE 0";
 
-    if (sql->joined)
+    if (sql_is_joined(sql))
         return KILN_OK;
     if (!sql->owns_sqlite || sql->upcalls->writing_begin(sql) != KILN_OK)
         return sql_run(sql, sql->sqlite, text);
@@ -94,7 +95,7 @@ sql_external_begin(kiln_sql *sql)
 {
     if (!sql_is_external(sql) || !sqlite3_get_autocommit(sql->sqlite))
         return KILN_OK;
-    sql->no_base = true;
+    sql_join_move(sql, SQL_JOIN_APART, SQL_JOIN_BEGUN);
     sql->savepoint_count = 0;
     return sql_run(sql, sql->sqlite, "BEGIN");
 }
@@ -102,16 +103,16 @@ sql_external_begin(kiln_sql *sql)
 bool
 sql_enforces_references(const kiln_sql *sql)
 {
-    if (sql->foreign_keys == SQL_REFERENCES_DEFAULT)
-        return !sql->sqlite_defaults;
-    return sql->foreign_keys == SQL_REFERENCES_ON;
+    if (sql->settings.foreign_keys == SQL_REFERENCES_DEFAULT)
+        return !sql->settings.sqlite_defaults;
+    return sql->settings.foreign_keys == SQL_REFERENCES_ON;
 }
 
 /* SQLite's own flag answers the pragma, and applies to temporary and attached tables. */
 void
 sql_references_choose(kiln_sql *sql, enum sql_references choice)
 {
-    sql->foreign_keys = choice;
+    sql->settings.foreign_keys = choice;
     if (sql->owns_sqlite)
         sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_ENABLE_FKEY,
                           (int)sql_enforces_references(sql), NULL);
@@ -178,9 +179,9 @@ sql_writer_begin(kiln_sql *sql)
         return KILN_OK;
     options.kind = KILN_WRITE;
     options.durability = sql->options.durability;
-    if (sql->syncing == SQL_SYNCS_FULLY)
+    if (sql->settings.syncing == SQL_SYNCS_FULLY)
         options.durability = KILN_FULL;
-    else if (sql->syncing == SQL_SYNCS_RARELY && sql->sqlite_defaults)
+    else if (sql->settings.syncing == SQL_SYNCS_RARELY && sql->settings.sqlite_defaults)
         options.durability = KILN_OS;
     options.timeout_ms = wait_ms(sql);
     kiln_status rc = sql_kiln(sql, kiln_txn_begin_with(sql->db, &options, &writer));
@@ -208,10 +209,10 @@ sql_confirm(kiln_sql *sql, kiln_status status)
 {
     if (!sql_may_write(sql))
         return status;
-    if (sql->txn_state == SQL_TXN_WRITER)
+    if (sql_has_own_writer(sql))
         (void)kiln_txn_confirm_defer(sql->txn, false);
     kiln_status rc = kiln_txn_confirm(sql->txn, status);
-    if (sql->txn_state == SQL_TXN_WRITER)
+    if (sql_has_own_writer(sql))
         (void)kiln_txn_confirm_defer(sql->txn, true);
     return rc == status ? rc : sql_kiln(sql, rc);
 }
@@ -245,7 +246,8 @@ schema_check(sqlite3_vtab *vtab, bool depends)
     if (!sql->owns_sqlite && sql->depth == 0 && sql->upcalls->views_differ(sql))
         return sql_report(
             vtab, sql_fail(sql, KILN_STATE, "the stored views have changed; call kiln_refresh()"));
-    if (changed && sql->owns_sqlite && (sql->has_views || sql->upcalls->is_writing(sql))) {
+    if (changed && sql->owns_sqlite &&
+        (sql_has_seen(sql, SQL_SEEN_VIEW) || sql->upcalls->is_writing(sql))) {
         sql->recompiles = true;
         return sql_report(vtab, sql_fail(sql, KILN_STATE, "the schema has changed"));
     }
@@ -259,10 +261,11 @@ sql_cursor_begin(sqlite3_vtab *vtab)
     const struct sql_table *table = ((struct sql_vtab *)vtab)->table;
     bool inside = !sql_is_external(sql) && !sqlite3_get_autocommit(sql->sqlite);
 
-    if (sql->needs_temp_in_memory && sql->cursor_count == 0 && sql_temp_store_check(sql) != KILN_OK)
+    if (sql_has_seen(sql, SQL_SEEN_ENCRYPTION) && sql->cursor_count == 0 &&
+        sql_temp_store_check(sql) != KILN_OK)
         return sql_report(vtab, sql->status);
     /* The join fails on a read-only connection, where each statement then has its own snapshot. */
-    if (inside && !sql->joined)
+    if (inside && !sql_is_joined(sql))
         (void)sql_join(sql);
     int code = sql_report(vtab, sql_read(sql));
     if (code == SQLITE_OK && sql->cursor_count == 0)
@@ -275,7 +278,7 @@ sql_cursor_begin(sqlite3_vtab *vtab)
     }
     if (!sql->owns_sqlite && sql->cursor_count == 0) /* a run begins */
         sql->tags = (struct sql_tags){0};
-    if (inside && sql->joined)
+    if (inside && sql_is_joined(sql))
         sql_pin(sql, true);
     if (table != NULL && sql_read_note(sql, table->container) != KILN_OK)
         return sql_report(vtab, sql->status);
@@ -306,7 +309,8 @@ sql_before_write(kiln_sql *sql)
     if (!sql_may_write(sql))
         return sql_fail(sql, KILN_STATE, "the transaction has already ended");
     SQL_REQUIRE(sql, sql->owns_sqlite); /* invariant 15 */
-    sql->has_changed = true;
+    if (sql->txn_state == SQL_TXN_WRITER)
+        sql->txn_state = SQL_TXN_CHANGED;
     /* The failure of a nested or guarded statement is undone with the row or statement around
      * it. */
     if (sql->levels_covered >= sql->level_count || sql->depth > 0 || sql->guarded)
@@ -413,8 +417,8 @@ begin(sqlite3_vtab *vtab, bool writes)
         if (code == SQLITE_OK)
             code = schema_check(vtab, true);
         if (code != SQLITE_OK) {
-            if (sql->txn_state == SQL_TXN_WRITER &&
-                !sql->joined) { /* SQLite will not report a rollback */
+            if (sql_has_own_writer(sql) &&
+                !sql_is_joined(sql)) { /* SQLite will not report a rollback */
                 /* A reader compiles the statement again, so the new schema must be published. */
                 rc = sql_kiln(sql, kiln_txn_rollback(sql->txn));
                 txn_set(sql, NULL, SQL_TXN_FREE);
@@ -424,11 +428,14 @@ begin(sqlite3_vtab *vtab, bool writes)
             return code;
         }
     }
-    if (!sql->joined) {
+    if (!sql_is_joined(sql)) {
         bool autocommit = sqlite3_get_autocommit(sql->sqlite);
-        sql->joined = true;
+        const bool has_no_base = sql->join_state == SQL_JOIN_BEGUN;
+
+        state_assert(sql);
+        sql->join_state = SQL_JOIN_JOINED;
         sql->level_count = 1;
-        sql->levels_covered = autocommit ? !sql_is_external(sql) : sql->no_base;
+        sql->levels_covered = autocommit ? !sql_is_external(sql) : has_no_base;
         if (sql_is_external(sql) &&
             sql_enforces_references(sql)) /* a deferred key may fail at the end */
             sql->levels_covered = 0;
@@ -464,9 +471,9 @@ sql_vtab_sync(sqlite3_vtab *vtab)
         return sql_report(vtab, rc);
     levels_release(sql, 0);
     SQL_ASSERT(sql->mark_count == 0);
-    if (sql->txn_state != SQL_TXN_WRITER)
+    if (!sql_has_own_writer(sql))
         return SQLITE_OK;
-    rc = sql_kiln(sql, sql->commit != NULL && sql->has_changed
+    rc = sql_kiln(sql, sql->commit != NULL && sql->txn_state == SQL_TXN_CHANGED
                            ? sql->commit(sql->commit_context, sql->txn)
                            : kiln_txn_commit(sql->txn));
     txn_set(sql, NULL, SQL_TXN_FREE);
@@ -478,7 +485,8 @@ static int
 transaction_end(kiln_sql *sql, bool keeps_doubts)
 {
     sql_pin(sql, false);
-    sql->joined = sql->no_base = sql->defined = sql->doomed = false;
+    sql->join_state = SQL_JOIN_APART;
+    sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
     sql->upcalls->doubts_forget(sql, !keeps_doubts);
     sql_idle(sql);
@@ -505,7 +513,7 @@ sql_vtab_rollback(sqlite3_vtab *vtab)
     if (sql_is_external(sql)) {
         levels_rollback(sql, keeps);
         levels_release(sql, 0);
-    } else if (sql->txn_state == SQL_TXN_WRITER) {
+    } else if (sql_has_own_writer(sql)) {
         if (!sql->awaits_rollback || sql->status == KILN_CANCELED || sql->status == KILN_TIMEOUT)
             kiln_txn_abort(sql->txn);
         else if ((sql->rollback_status = kiln_txn_rollback(sql->txn)) != KILN_OK)

@@ -529,8 +529,7 @@ plan_leave(struct cursor *cursor)
         /* Inside BEGIN or a subquery, a short lookup is likely to be repeated on this snapshot. */
         const kiln_sql *sql = cursor->sql;
         bool again =
-            run_end(cursor) && sql->txn_state != SQL_TXN_WRITER &&
-            cursor->plan->choice.order_count == 0 &&
+            run_end(cursor) && !sql_has_own_writer(sql) && cursor->plan->choice.order_count == 0 &&
             (sql->txn_state == SQL_TXN_PINNED || (sql->cursor_count > 1 && !sql_is_external(sql)));
         sql_plan_return(cursor->plan, !again);
     }
@@ -572,7 +571,8 @@ cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int 
         cursor->inspection = (struct sql_inspection){0};
         if (!cursor->sql->owns_sqlite || (cursor->plan->choice.flags & PLAN_INSPECTED) != 0)
             SQL_TRY(sql_inspect(cursor->plan, code, &cursor->inspection));
-        cursor->tags = cursor->sql->copies.is_noting || sql_plan_reads_widened(cursor->plan);
+        cursor->tags =
+            cursor->sql->copies.copier != SQL_COPIER_NONE || sql_plan_reads_widened(cursor->plan);
         cursor->code = code;
     }
     SQL_TRY(SQL_CHECK(cursor->sql, cursor->sql->cursor_count > 0));

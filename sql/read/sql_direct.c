@@ -372,7 +372,7 @@ sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters)
     }
     if (sql->txn_state != SQL_TXN_FREE && sql_misses_are_watched()) /* only a cursor reports them */
         return false;
-    if (sql_has_temp_names(sql) || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
+    if (sql_has_seen(sql, SQL_SEEN_TEMP) || sql_cursor_begin(&direct->vtab.base) != SQLITE_OK)
         return false;
     bool ready = !sql_direct_is_stale(direct) && (direct->query != NULL || query_compile(direct));
     if (ready)

@@ -271,7 +271,7 @@ sql_offer_draws_check(struct sql_offer *offer)
     }
     if (doubts && text == NULL)
         offer->choice.flags |= SQL_PLAN_MAY_DRAW;
-    else if (doubts && (sql_has_temp_names(sql) || sql_has_attached(sql) ||
+    else if (doubts && (sql_has_seen(sql, SQL_SEEN_TEMP) || sql_has_seen(sql, SQL_SEEN_ATTACHED) ||
                         sql_statement_hazards(sql, text, SQL_HAZARD_RANDOM) != 0))
         offer->choice.flags |= SQL_PLAN_DRAWS;
     return KILN_OK;

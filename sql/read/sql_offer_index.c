@@ -75,7 +75,7 @@ sql_offer_index_choose(struct sql_offer *offer)
     const char *text = sql_text_compiled(sql);
     kiln_index_info index;
 
-    if (text == NULL || sql->remote != NULL || !sql->has_index_hints)
+    if (text == NULL || sql->remote != NULL || !sql_has_seen(sql, SQL_SEEN_INDEX_HINT))
         return KILN_OK;
     struct search search = {.table = offer->table, .texts = {text}, .text_count = 1};
 

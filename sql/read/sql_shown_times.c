@@ -49,8 +49,9 @@ sql_far_times_exclude(struct sql_table *table, int column)
     SQL_ASSERT(!sql->owns_sqlite && own->type == KILN_DATETIME);
     if (!own->lacks_far_times && own->in_index && sql_read(sql) == KILN_OK &&
         lacks_far_times(table, column)) {
-        own->lacks_far_times = sql->far_times.are_excluded = true;
-        sql->far_times.checked_id = 0;
+        own->lacks_far_times = true;
+        sql->seen |= SQL_SEEN_NEAR_TIMES;
+        sql->near_times_id = 0;
     }
     return own->lacks_far_times;
 }
@@ -61,8 +62,8 @@ sql_far_times_notice(kiln_sql *sql)
     bool is_lost = false;
 
     /* The program's own transaction may have changed under one id. */
-    if (!sql->far_times.are_excluded ||
-        (!sql_is_external(sql) && sql->far_times.checked_id == kiln_txn_id(sql->txn)))
+    if (!sql_has_seen(sql, SQL_SEEN_NEAR_TIMES) ||
+        (!sql_is_external(sql) && sql->near_times_id == kiln_txn_id(sql->txn)))
         return false;
     for (size_t t = 0; t < sql->table_count; t++) {
         struct sql_table *table = sql->tables[t];
@@ -74,7 +75,7 @@ sql_far_times_notice(kiln_sql *sql)
             }
         }
     }
-    sql->far_times.checked_id = sql_is_external(sql) ? 0 : kiln_txn_id(sql->txn);
+    sql->near_times_id = sql_is_external(sql) ? 0 : kiln_txn_id(sql->txn);
     if (is_lost)
         sql_statements_expire(sql);
     return is_lost;

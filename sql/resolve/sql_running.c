@@ -168,7 +168,8 @@ sql_running_hazards(const struct sql_running *running, uint32_t sought)
     kiln_sql *sql = running->sql;
     uint32_t found = running->is_partial ? sql_tree_hazards(NULL, sought) : 0;
 
-    if (sql->owns_sqlite && sql_has_attached(sql)) /* their views have not been read */
+    if (sql->owns_sqlite &&
+        sql_has_seen(sql, SQL_SEEN_ATTACHED)) /* their views have not been read */
         found |= SQL_HAZARD_RANDOM;
     for (uint32_t i = 0; i < running->count; i++) {
         struct sql_tree *tree = sql_tree_try(sql, running->texts[i]);

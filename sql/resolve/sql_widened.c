@@ -327,7 +327,7 @@ test_write(struct writer *writer, const struct subject *subject, const struct cl
     SQL_TRY(pattern_write(writer, class->test, &subject->part));
     if (class->tag == SQL_TAG_NONE || (tags >> class->tag & 2) == 0)
         goto out;
-    writer->tracer->sources.sql->needs_tags = true;
+    writer->tracer->sources.sql->seen |= SQL_SEEN_TAGS;
     SQL_TRY(pattern_write(writer, " AND " SQL_IS_FUNCTION "(@", &subject->part));
     sqlite3_str_appendf(writer->text, ", %d, %d, '%q.%q'", class->tag,
                         sql_tags_of_types(origin->widened.other_types), origin->widened.table->name,

@@ -424,7 +424,7 @@ result_check(struct corrector *corrector, struct part *part, const struct sql_or
 
     if (after != NULL && part->collation != NULL)
         after = sqlite3_mprintf("%zCOLLATE \"%w\" ", after, part->collation);
-    corrector->sql->needs_tags = true;
+    corrector->sql->seen |= SQL_SEEN_TAGS;
     return part_enclose(corrector, part, sqlite3_mprintf(" " SQL_MEETS_FUNCTION "("), after);
 }
 
@@ -695,7 +695,7 @@ tracer_restart(struct corrector *corrector, char *text, char **kept_inout)
 }
 
 static kiln_status
-corrector_run(struct corrector *corrector, const char *text, char **text_out)
+corrector_run(struct corrector *corrector, const char *text, bool keeps_where, char **text_out)
 {
     const uint64_t comparing = TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) |
                                TREE_BIT(TREE_CASE) | TREE_BIT(TREE_CALL) | TREE_BIT(TREE_USING) |
@@ -710,7 +710,7 @@ corrector_run(struct corrector *corrector, const char *text, char **text_out)
         SQL_TRY(sql_using_correct(&corrector->tracer, &next));
         SQL_TRY(tracer_restart(corrector, next, &chosen));
     } while (next != NULL);
-    SQL_TRY(sql_widened_correct(&corrector->tracer, sql->keeps_where, &next));
+    SQL_TRY(sql_widened_correct(&corrector->tracer, keeps_where, &next));
     SQL_TRY(tracer_restart(corrector, next, &chosen));
     const struct sql_tree *tree = corrector->tracer.sources.tree;
 
@@ -729,13 +729,20 @@ out:
 }
 
 kiln_status
-sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_comparisons_correct_with(kiln_sql *sql, const char *text, bool keeps_where, char **text_out)
 {
     const bool did_add = sql->may_add_types;
 
     sql->may_add_types |= sql_token_defines(sql_token_at(text)); /* a trigger may read a view */
-    const kiln_status rc = corrector_run(&(struct corrector){.sql = sql}, text, text_out);
+    const kiln_status rc =
+        corrector_run(&(struct corrector){.sql = sql}, text, keeps_where, text_out);
 
     sql->may_add_types = did_add;
     return rc;
+}
+
+kiln_status
+sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
+{
+    return sql_comparisons_correct_with(sql, text, false, text_out);
 }

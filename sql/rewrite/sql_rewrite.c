@@ -112,10 +112,12 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "a temporary trigger cannot have a column beside an aggregate in the SET "
                         "of an UPDATE with FROM; write the aggregate in a subquery");
-    if (source->schema.size == 0 && sql_has_attached(sql) && !must_stay_bare(sql, source))
+    if (source->schema.size == 0 && sql_has_seen(sql, SQL_SEEN_ATTACHED) &&
+        !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));
-    sql->has_index_hints |= indexed != NULL;
+    if (indexed != NULL)
+        sql->seen |= SQL_SEEN_INDEX_HINT;
     if (indexed == NULL || indexed->negated)
         return KILN_OK;
     (void)sql_token_name(indexed->name, other);

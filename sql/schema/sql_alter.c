@@ -549,7 +549,7 @@ sql_alter(struct sql_table *current, const char *text, const struct sql_tree *tr
     if (sql_ask(sql, "PRAGMA legacy_alter_table") > 0) {
         sqlite3_db_config(shadow, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 1, NULL);
         sqlite3_db_config(shadow, SQLITE_DBCONFIG_ENABLE_FKEY,
-                          sql->foreign_keys == SQL_REFERENCES_ON, NULL);
+                          sql->settings.foreign_keys == SQL_REFERENCES_ON, NULL);
     }
     SQL_TRY(txn_check(sql));
     for (uint32_t i = 0; i < table.column_count; i++) {
@@ -569,7 +569,7 @@ sql_alter(struct sql_table *current, const char *text, const struct sql_tree *tr
     SQL_TRY(sql_shadow_run(sql, shadow, text));
     if (adds && table.columns[0].path_count == 0)
         SQL_TRY(placeholder_drop(&table, shadow));
-    after.flexible = table.declaration != NULL ? table.flexible : sql->sqlite_defaults;
+    after.flexible = table.declaration != NULL ? table.flexible : sql->settings.sqlite_defaults;
     SQL_TRY(definition_fetch(sql, shadow, &definition));
     SQL_TRY(sql_table_describe(&after, definition));
     SQL_TRY(sql_remote_table_check(&after));

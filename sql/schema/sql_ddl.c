@@ -159,7 +159,7 @@ object_create(const struct ddl *ddl)
                                                  .name = ddl->name,
                                                  .table = ddl->table,
                                                  .text = text,
-                                                 .is_strict = !sql->sqlite_defaults});
+                                                 .is_strict = !sql->settings.sqlite_defaults});
 out:
     sqlite3_finalize(row);
     sqlite3_close(shadow);
@@ -266,7 +266,8 @@ type_copy(kiln_sql *sql, const char *declared, const char *affinity, const uint3
     const uint32_t numeric = SQL_TYPES_NUMBER | SQL_TYPES_NUMERIC | 1 << KILN_BOOL;
     const uint32_t set = types != NULL ? *types & ~(uint32_t)SQL_TYPES_NULL : 0;
 
-    if (sql->sqlite_defaults && affinity != NULL) /* as in SQLite, only the affinity is kept */
+    if (sql->settings.sqlite_defaults &&
+        affinity != NULL) /* as in SQLite, only the affinity is kept */
         declared = affinity;
     declared = declared != NULL ? declared : affinity != NULL ? affinity : "";
     const char *first = affinity != NULL && affinity[0] != '\0' ? affinity : declared;
@@ -355,16 +356,15 @@ table_create_as(const struct ddl *ddl)
     if (text == NULL)
         SQL_TRY(sql_no_memory(sql));
     const bool reads_flexible = sql->flexible_plans != flexible_plans; /* it needs their types */
-    SQL_TRY(table_create(sql, text, sql->sqlite_defaults || reads_flexible));
+    SQL_TRY(table_create(sql, text, sql->settings.sqlite_defaults || reads_flexible));
     SQL_TRY(sql_sync(sql, NULL));
     int64_t last_id = sqlite3_last_insert_rowid(sql->sqlite);
     sqlite3_finalize(select);
     select = NULL;
     SQL_TRY(sql_prepare_owned(sql, copy_text(ddl->name, query), &select));
     SQL_TRY(arguments_bind(ddl, select));
-    sql->copies_table = sql->copies.is_noting = true;
+    sql->copies.copier = SQL_COPIER_CREATE_TABLE;
     rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(select));
-    sql->copies_table = false;
     sql_copies_free(&sql->copies);
     sqlite3_set_last_insert_rowid(sql->sqlite, last_id);
 out:
@@ -442,7 +442,7 @@ dictionary_change(const struct ddl *ddl)
             return rc;
         if (sql_token_is(ddl->tree->head.rest, "AS"))
             return table_create_as(ddl);
-        return table_create(sql, ddl->text, sql->sqlite_defaults);
+        return table_create(sql, ddl->text, sql->settings.sqlite_defaults);
     }
     if (is_view)
         return sql_fail(sql, KILN_INVALID, "%s is a view, not a table", ddl->table);
@@ -504,7 +504,7 @@ sql_dictionary_touch(kiln_sql *sql, uint64_t stamp_before)
     kiln_status rc;
 
     SQL_KILN(sql, kiln_dictionary_stamp(sql->txn, &stamp));
-    if (stamp != stamp_before || !sql->redefined)
+    if (stamp != stamp_before)
         goto out;
     if (kiln_container_find(sql->txn, "kiln$touch", &container) == KILN_OK)
         SQL_TRY(sql_fail(sql, KILN_INVALID, "the container name kiln$touch is reserved"));
@@ -523,8 +523,10 @@ ddl_run(void *context)
 
     SQL_TRY(sql_refresh(sql));
     uint64_t stamp = sql->stamp;
-    sql->defined = sql->defines = true;
-    sql->redefined = ddl->action == ALTER_TABLE;
+    const uint64_t object_writes = sql->object_writes;
+
+    sql_join_move(sql, SQL_JOIN_JOINED, SQL_JOIN_DEFINED);
+    sql->defines = true;
     rc = exempt_change(ddl);
     if (rc == KILN_INVALID && (ddl->action == CREATE_INDEX || ddl->action == ALTER_TABLE) &&
         sql->stamp == stamp && sql_look_harder(sql, ddl->text, -1) &&
@@ -535,7 +537,8 @@ ddl_run(void *context)
     SQL_TRY(rc);
     if (ddl->action == CREATE_TABLE || ddl->action == ALTER_TABLE || ddl->action == CREATE_OBJECT)
         SQL_TRY(sql_expiry_check(sql));
-    SQL_TRY(sql_dictionary_touch(sql, stamp));
+    if (ddl->action == ALTER_TABLE || sql->object_writes != object_writes)
+        SQL_TRY(sql_dictionary_touch(sql, stamp));
     sql->stamp_known = false; /* a declaration may have changed after the last sync */
     rc = sql_refresh(sql);
 out:
@@ -586,7 +589,8 @@ sql_atomically(kiln_sql *sql, kiln_status (*change)(void *context), void *contex
 
     if (rc != KILN_OK)
         return rc;
-    sql->no_base |= outermost && !sql_is_external(sql);
+    if (outermost && !sql_is_external(sql))
+        sql_join_move(sql, SQL_JOIN_APART, SQL_JOIN_BEGUN);
     SQL_TRY(sql_join(sql));
     SQL_TRY(sql_writer_begin(sql));
     SQL_TRY(sql_before_write(sql));
@@ -605,7 +609,8 @@ out:
                                 NULL, NULL, NULL);
         sql->running = running;
         sql->doomed = code != SQLITE_OK && !sqlite3_get_autocommit(sql->sqlite);
-        sql->no_base &= !outermost;
+        if (outermost)
+            sql_join_move(sql, SQL_JOIN_BEGUN, SQL_JOIN_APART);
         sql->stamp_known = false;
     }
     return rc;
@@ -633,7 +638,7 @@ is_native(const struct ddl *ddl)
     if (!sql_has_native_names(ddl->sql))
         return false;
     kiln_index_info own;
-    if (sql_has_attached(ddl->sql) && ddl->action == DROP_INDEX &&
+    if (sql_has_seen(ddl->sql, SQL_SEEN_ATTACHED) && ddl->action == DROP_INDEX &&
         sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
         return false;
     const bool is_stored =
@@ -674,7 +679,7 @@ native_run(const struct ddl *ddl)
 
     if (triggers_own_table(ddl))
         return sql_fail(sql, KILN_INVALID, "cannot create triggers on virtual tables");
-    sql->native_names |= SQL_NATIVE_TEMP;
+    sql->seen |= SQL_SEEN_TEMP;
     /* A compiled write must find its table again if that gets hidden, or appears again. */
     if (ddl->action == ALTER_TABLE || sql_table_find(sql, ddl->name) != NULL)
         sql->stamp_known = false;
@@ -688,11 +693,12 @@ native_run(const struct ddl *ddl)
         SQL_TRY(sql_allowed_module(sql, ddl->tree->head.rest));
     if (ddl->action == CREATE_OBJECT || ddl->action == DROP_OBJECT)
         sql_temp_objects_doubt(sql);
-    if (ddl->action == DROP_TABLE && sql->has_views) /* a rollback may bring its triggers back */
+    if (ddl->action == DROP_TABLE &&
+        sql_has_seen(sql, SQL_SEEN_VIEW)) /* a rollback may bring its triggers back */
         sql_temp_objects_doubt(sql);
     if (ddl->action == CREATE_OBJECT)
         return sql_temp_object_create(sql, ddl->text, ddl->text + name_end);
-    if (ddl->action == ALTER_TABLE && sql->has_views)
+    if (ddl->action == ALTER_TABLE && sql_has_seen(sql, SQL_SEEN_VIEW))
         SQL_TRY(sql_temp_objects_restore(sql));
     if (ddl->action != CREATE_TABLE)
         return sql_run(sql, sql->sqlite, ddl->text);
@@ -712,7 +718,7 @@ ddl_route(struct ddl *ddl)
     bool is_done = false;
     kiln_status rc = KILN_OK;
 
-    if (sql_has_attached(sql)) /* kiln's names come before attached ones */
+    if (sql_has_seen(sql, SQL_SEEN_ATTACHED)) /* kiln's names come before attached ones */
         SQL_TRY(sql_refresh(sql));
     if (is_native(ddl))
         return native_run(ddl);

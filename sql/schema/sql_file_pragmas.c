@@ -41,8 +41,8 @@ sql_pages_fill(struct sql_scan *scan)
     const int64_t pages = (int64_t)(stat.file_bytes / stat.page_bytes);
     const int64_t unused = (int64_t)(stat.file_pages_free + stat.pages_pending);
     const int64_t used = pages - unused - blank_pages(stat.page_bytes);
-    const kiln_datum row[] = {sql_integer_datum(sql->omits_free_pages ? used : pages),
-                              sql_integer_datum(sql->omits_free_pages ? 0 : unused)};
+    const kiln_datum row[] = {sql_integer_datum(sql->settings.omits_free_pages ? used : pages),
+                              sql_integer_datum(sql->settings.omits_free_pages ? 0 : unused)};
 
     rc = sql_rows_add(sql, scan->rows, row, 2);
 out:

@@ -350,7 +350,7 @@ key_read(const struct sql_table *table, const char *name, const char *text, stru
     char *requoted = NULL;
     kiln_status rc = sql_key_read(table, text, SQL_TEXT_NEW, arena, key_out, text_out);
 
-    if (rc != KILN_INVALID || !table->sql->sqlite_defaults)
+    if (rc != KILN_INVALID || !table->sql->settings.sqlite_defaults)
         return rc;
     table->sql->status = KILN_OK;
     SQL_TRY(sql_quotes_of_index(table->sql, name, text, &requoted));

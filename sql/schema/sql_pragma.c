@@ -136,7 +136,8 @@ index_fill(struct sql_scan *scan)
 {
     const char *name = scan->argument != NULL ? scan->argument : "";
     kiln_sql *sql = scan->sql;
-    bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql_has_temp_names(sql);
+    bool may_be_hidden =
+        scan->schema == NULL && sql->owns_sqlite && sql_has_seen(sql, SQL_SEEN_TEMP);
     bool is_done = false;
     char table[SQL_NAME_BYTES];
     kiln_index_info index;
@@ -248,7 +249,7 @@ out:
 static kiln_status
 dialect_fill(struct sql_scan *scan)
 {
-    kiln_datum value = sql_integer_datum(scan->sql->sqlite_defaults);
+    kiln_datum value = sql_integer_datum(scan->sql->settings.sqlite_defaults);
 
     return sql_rows_add(scan->sql, scan->rows, &value, 1);
 }
@@ -494,11 +495,11 @@ dialect_set(const struct pragma *pragma)
     for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
         if (sqlite3_stricmp(pragma->value, words[i]) != 0)
             continue;
-        sql->sqlite_defaults = i % 2 != 0;
+        sql->settings.sqlite_defaults = i % 2 != 0;
         if (sql->owns_sqlite)
-            sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML, (int)sql->sqlite_defaults,
-                              NULL);
-        sql_references_choose(sql, sql->foreign_keys);
+            sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML,
+                              (int)sql->settings.sqlite_defaults, NULL);
+        sql_references_choose(sql, sql->settings.foreign_keys);
         return KILN_OK;
     }
     return sql_fail(sql, KILN_INVALID, "PRAGMA %s is ON or OFF, not %s", pragma->name,
@@ -508,7 +509,7 @@ dialect_set(const struct pragma *pragma)
 bool
 sql_has_file_defaults(const kiln_sql *sql)
 {
-    return sql->sqlite_defaults && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0 &&
+    return sql->settings.sqlite_defaults && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0 &&
            sql->remote == NULL;
 }
 
@@ -522,9 +523,9 @@ synchronous_set(kiln_sql *sql, const char *text)
     if (rc == KILN_OK) {
         const int level = sql_ask(sql, "PRAGMA synchronous");
 
-        sql->syncing = level >= FULL ? SQL_SYNCS_FULLY : SQL_SYNCS_AS_OPENED;
+        sql->settings.syncing = level >= FULL ? SQL_SYNCS_FULLY : SQL_SYNCS_AS_OPENED;
         if (sql_has_file_defaults(sql) && level >= 0 && level < FULL)
-            sql->syncing = SQL_SYNCS_RARELY;
+            sql->settings.syncing = SQL_SYNCS_RARELY;
     }
     return rc;
 }
@@ -562,7 +563,7 @@ sql_pragma_set(kiln_sql *sql, const char *text)
     if (is_named(&pragma, "synchronous"))
         return synchronous_set(sql, text);
     if (is_named(&pragma, "auto_vacuum"))
-        sql->omits_free_pages =
+        sql->settings.omits_free_pages =
             sql_pragma_integer(pragma.value) == 1 || sqlite3_stricmp(pragma.value, "FULL") == 0;
     if (!is_named(&pragma, "foreign_keys")) /* a property */
         return KILN_OK;

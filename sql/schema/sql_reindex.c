@@ -82,9 +82,8 @@ keys_compute(void *context)
     kiln_status rc;
 
     SQL_TRY(sql_refresh(sql));
-    const uint64_t stamp = sql->stamp;
+    const uint64_t stamp = sql->stamp, object_writes = sql->object_writes;
 
-    sql->redefined = false;
     for (size_t i = 0; i < sql->table_count; i++) {
         struct sql_table *table = sql->tables[i];
         if (request->container != 0 && table->container != request->container)
@@ -98,7 +97,7 @@ keys_compute(void *context)
     for (size_t i = 0; i < sql->table_count; i++) /* this makes the tables stale, so it is last */
         if (request->container == 0 || sql->tables[i]->container == request->container)
             SQL_TRY(sql_indexes_visit(sql, sql->tables[i], index_restrict, request));
-    if (request->writes)
+    if (request->writes && sql->object_writes != object_writes)
         rc = sql_dictionary_touch(sql, stamp);
 out:
     return rc;
@@ -166,7 +165,8 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     struct sql_table *table = NULL;
     char name[SQL_NAME_BYTES];
     bool is_own = !in_main && at.kind == SQL_END;
-    kiln_status rc = is_own && sql_has_attached(sql) ? attached_analyze(sql) : KILN_OK;
+    kiln_status rc =
+        is_own && sql_has_seen(sql, SQL_SEEN_ATTACHED) ? attached_analyze(sql) : KILN_OK;
 
     if (rc == KILN_OK && sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
         is_own = !in_main && sqlite3_stricmp(name, "main") == 0;
@@ -179,7 +179,7 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     }
     SQL_TRY(rc);
     if (!is_own) {
-        sql->native_names |= SQL_NATIVE_STATISTICS;
+        sql->seen |= SQL_SEEN_STATISTICS;
         rc = sql_run(sql, sql->sqlite, text);
     } else if (sql_has_file_defaults(sql)) {
         rc = sql_atomically(sql, statistics_gather, &request);

@@ -150,7 +150,7 @@ object_renew(kiln_sql *sql, struct object *object, bool corrects, bool *drops_in
                                                object->name, object->stored));
         goto out;
     }
-    sql->views_uncommitted = true;
+    sql->views_state = SQL_VIEWS_UNCOMMITTED;
     *drops_inout |= is_view;
     SQL_TRY(sql_run_owned(
         sql, sql->sqlite,
@@ -211,6 +211,6 @@ sql_temp_objects_restore(kiln_sql *sql)
 void
 sql_temp_objects_doubt(kiln_sql *sql)
 {
-    sql->has_views = sql->views_uncommitted = true;
-    sql->views_known = false;
+    sql->seen |= SQL_SEEN_VIEW;
+    sql->views_state = SQL_VIEWS_UNCOMMITTED;
 }

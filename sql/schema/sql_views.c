@@ -68,10 +68,11 @@ marker_ask(kiln_sql *sql)
 bool
 sql_views_differ(kiln_sql *sql)
 {
-    if (!sql->has_views || sql->views_known)
+    if (!sql_has_seen(sql, SQL_SEEN_VIEW) || sql->views_state == SQL_VIEWS_CURRENT)
         return false;
     int64_t found = marker_ask(sql), wanted = signature_of(sql);
-    sql->views_known = found == wanted && sqlite3_get_autocommit(sql->sqlite);
+    if (found == wanted && sqlite3_get_autocommit(sql->sqlite))
+        sql->views_state = SQL_VIEWS_CURRENT;
     return found >= 0 && found != wanted;
 }
 
@@ -186,7 +187,8 @@ copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
     kiln_status rc = KILN_OK;
 
     views->made = 0;
-    sql->views_uncommitted = true;
+    SQL_ASSERT(sql->views_state != SQL_VIEWS_CURRENT);
+    sql->views_state = SQL_VIEWS_UNCOMMITTED;
     if (found >= 0)
         rc = is_listed ? sql_run_owned(sql, sql->sqlite,
                                        sqlite3_mprintf("DROP VIEW %s.kiln$views", schema))
@@ -269,25 +271,35 @@ columns_forget(kiln_sql *sql)
     sqlite3_finalize(names);
 }
 
+/* A program's own connection does not report its commits. */
+static bool
+copies_are_committed(const kiln_sql *sql)
+{
+    if (!sql_has_seen(sql, SQL_SEEN_VIEW) || sqlite3_get_autocommit(sql->sqlite))
+        return true;
+    return sql->owns_sqlite && sql->views_state != SQL_VIEWS_UNCOMMITTED;
+}
+
 kiln_status
 sql_views_install(kiln_sql *sql)
 {
     sqlite3_stmt *stepped = sql->stepped, *innermost = sql->innermost;
     kiln_status rc = KILN_OK;
 
-    if (sql->views_known || sql->depth > 0)
+    if (sql->views_state == SQL_VIEWS_CURRENT || sql->depth > 0)
         return KILN_OK;
     if (!sql->owns_sqlite)
         names_reserve(sql);
-    const bool has_changed = sql->has_views && (sql->views == NULL || !sql->views->is_current);
+    const bool has_changed =
+        sql_has_seen(sql, SQL_SEEN_VIEW) && (sql->views == NULL || !sql->views->is_current);
 
     if (has_changed) {
         if ((rc = sql_views_list(sql)) != KILN_OK)
             return rc;
         sql->views->signature = signature_of(sql);
     }
-    const int64_t wanted = sql->has_views ? sql->views->signature : 0;
-    const int64_t found = sql->has_views ? marker_ask(sql) : wanted;
+    const int64_t wanted = sql_has_seen(sql, SQL_SEEN_VIEW) ? sql->views->signature : 0;
+    const int64_t found = sql_has_seen(sql, SQL_SEEN_VIEW) ? marker_ask(sql) : wanted;
 
     sql->internal = true;
     sql->stepped = sql->innermost = NULL;
@@ -296,12 +308,13 @@ sql_views_install(kiln_sql *sql)
     sql->views_generation = sql->generation;
     if (found != wanted)
         rc = copies_renew(sql, found, wanted);
-    if (rc == KILN_OK && sql->has_views && sql_has_temp_names(sql) && sql->owns_sqlite)
+    if (rc == KILN_OK && sql_has_seen(sql, SQL_SEEN_VIEW) && sql_has_seen(sql, SQL_SEEN_TEMP) &&
+        sql->owns_sqlite)
         rc = sql_temp_objects_renew(sql);
     sql->internal = false;
     sql->stepped = stepped;
     sql->innermost = innermost;
-    sql->views_known = rc == KILN_OK && (!sql->has_views || sqlite3_get_autocommit(sql->sqlite) ||
-                                         (sql->owns_sqlite && !sql->views_uncommitted));
+    if (rc == KILN_OK && copies_are_committed(sql))
+        sql->views_state = SQL_VIEWS_CURRENT;
     return rc;
 }

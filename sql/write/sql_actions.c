@@ -492,7 +492,7 @@ sql_references_release(struct sql_table *table)
         referred |= row.rules->children[i]->child != table && !row.rules->children[i]->mismatched;
     if (!referred)
         return rc;
-    if (sql->foreign_keys == SQL_REFERENCES_DEFAULT)
+    if (sql->settings.foreign_keys == SQL_REFERENCES_DEFAULT)
         return children_doubt(row.rules);
     SQL_TRY(sql_row_enter(&row));
     SQL_TRY(sql_row_guard(&row));

@@ -111,7 +111,7 @@ kiln_status
 sql_copy_find(const struct sql_row *row, const struct sql_column *column, struct sql_copy *copy_out)
 {
     struct sql_write *write = row->write;
-    const bool copies_table = row->sql->copies_table;
+    const bool copies_table = row->sql->copies.copier == SQL_COPIER_CREATE_TABLE;
     kiln_status rc = KILN_OK;
 
     *copy_out = (struct sql_copy){.is_copy = copies_table,

@@ -327,7 +327,7 @@ sql_direct_write_applies(const struct sql_write *write)
     const kiln_sql *sql = write->sql;
 
     return write->is_direct && sql->depth == 0 && !sql->guarded && sql->remote == NULL &&
-           !sql_has_native_names(sql) && !sql->has_query_only &&
+           !sql_has_native_names(sql) && !sql_has_seen(sql, SQL_SEEN_QUERY_ONLY) &&
            !sqlite3_get_autocommit(sql->sqlite);
 }
 
@@ -347,7 +347,8 @@ sql_direct_write_run(struct sql_write *write, kiln_status *rc_out)
     uint64_t stamp;
 
     /* SQLite will report the end of the transaction, and its savepoints. */
-    if (SQL_CHECK(NULL, sql->joined && may_write && sql->writing->running == write) != KILN_OK)
+    if (SQL_CHECK(NULL, sql_is_joined(sql) && may_write && sql->writing->running == write) !=
+        KILN_OK)
         return false;
     if (!sql->stamp_known || kiln_dictionary_stamp(sql->txn, &stamp) != KILN_OK ||
         stamp != sql->stamp)

@@ -115,16 +115,17 @@ run(struct sql_write *write, int mode, bool is_direct)
     sql_rows_clear(&write->rows);
     write->outer = writing->running;
     writing->running = write;
-    const bool was_noting = sql->copies.is_noting;
+    const bool is_outermost = sql->copies.copier == SQL_COPIER_NONE;
 
-    sql->copies.is_noting = true;
+    if (is_outermost)
+        sql->copies.copier = SQL_COPIER_WRITE;
     if (!is_direct || !sql_direct_write_run(write, &rc)) {
         sql->stepped = is_direct ? write->main : sql->stepped;
         rc = main_run(write);
     }
     rc = run_end(write, rc);
     writing->running = write->outer;
-    if (!was_noting)
+    if (is_outermost)
         sql_copies_free(&sql->copies);
     if (write->table == NULL && write->writes)
         write->changes = (uint64_t)sqlite3_changes64(sql->sqlite);
@@ -190,7 +191,7 @@ sql_write_execute(struct sql_write *write)
         sql_temp_triggers_forget(sql);
     if (!is_direct)
         rc = statement_guard(write);
-    else if (!sql->joined || !sql_may_write(sql))
+    else if (!sql_is_joined(sql) || !sql_may_write(sql))
         rc = writer_join(write);
     sql->stepped = is_direct ? NULL : write->main;
     if (rc == KILN_OK)

@@ -76,7 +76,7 @@ triggers_count(struct census *census)
     kiln_sql *sql = census->row->sql;
     kiln_status rc = KILN_OK;
 
-    if (sql->copies_table) /* the row is one of CREATE TABLE AS */
+    if (sql->copies.copier == SQL_COPIER_CREATE_TABLE) /* the row is one of CREATE TABLE AS */
         return rc;
     if (!sql->writing->has_temp_triggers)
         SQL_TRY(triggers_load(sql));

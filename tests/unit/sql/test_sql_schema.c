@@ -323,7 +323,7 @@ a_new_view_leaves_the_others_alone(void)
     CHECK_STR(ask(sql, "CREATE VIEW w AS SELECT * FROM v3; DROP VIEW v4; CREATE TABLE t(a)"), "");
     CHECK(sql_ask(sql, "PRAGMA schema_version") - before <= 6);
     CHECK_STR(ask(sql, "BEGIN; SELECT * FROM w"), "1");
-    CHECK(sql->views_known);
+    CHECK(sql->views_state == SQL_VIEWS_CURRENT);
     CHECK_STR(ask(sql, "DROP VIEW w; ROLLBACK; SELECT * FROM w"), "1");
     CHECK_STR(ask(other, "BEGIN; SELECT * FROM w; ROLLBACK; SELECT * FROM w"), "1;1");
     finish();
