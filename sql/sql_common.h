@@ -182,6 +182,8 @@ void sql_clock_enter(struct sql_clock *clock);
 void sql_clock_leave(struct sql_clock *clock);
 /* Sets the 'now' of all that kiln_sql_step runs in the session.  0 ends that. */
 void sql_clock_pin(kiln_sql *sql, int64_t unix_ms);
+/* Grows whenever SQLite reads the thread's innermost clock. */
+uint64_t sql_clock_readings(void);
 
 /* ---- sql_triggers.c -------------------------------------------------------------------------- */
 

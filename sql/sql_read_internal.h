@@ -3,8 +3,8 @@
 #ifndef BINDINGS_SQL_READ_INTERNAL_H
 #define BINDINGS_SQL_READ_INTERNAL_H
 
+#include "sql/catalog/sql_catalog.h"
 #include "sql/read/sql_forms.h"
-#include "sql/sql_internal.h"
 #include "sql/syntax/sql_tree.h"
 
 enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
@@ -340,6 +340,10 @@ sql_plan_args(const struct sql_plan *plan)
 }
 /* The query for plan->ops, compiled if necessary. */
 kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
+/* For xBestIndex.  Counts the plan if a column that it uses converts. */
+void sql_conversions_note(const struct sql_table *table, uint64_t used);
+extern const sqlite3_module sql_table_module, sql_each_module;
+void sql_plans_free(struct sql_table *table);
 
 /* ---- sql_remote.c ---------------------------------------------------------------------------- */
 
@@ -378,5 +382,7 @@ struct sql_bucket *sql_join_find(struct sql_plan *plan);
 /* Does such a row satisfy the remaining conditions? */
 bool sql_join_accepts(const struct sql_plan *plan, uint64_t id, const kiln_datum *row);
 void sql_join_forget(struct sql_plan *plan);
+/* Frees the hash tables of idle plans. */
+void sql_joins_free(kiln_sql *sql);
 
 #endif

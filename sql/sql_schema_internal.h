@@ -117,6 +117,17 @@ void sql_views_note_object(kiln_sql *sql, const struct sql_object *object);
 /* Makes sql->views list the stored views, with what their copies need. */
 kiln_status sql_views_list(kiln_sql *sql);
 void sql_views_free(kiln_sql *sql);
+/* Where the connection has its copies of the stored views. */
+static inline const char *
+sql_views_schema(const kiln_sql *sql)
+{
+    return sql->owns_sqlite ? "main" : "temp";
+}
+
+/* Gives the connection the stored views.  It must not be called from a method of a table. */
+kiln_status sql_views_install(kiln_sql *sql);
+/* For a program's own connection: would sql_views_install change anything? */
+bool sql_views_differ(kiln_sql *sql);
 
 /* ---- sql_describe.c -------------------------------------------------------------------------- */
 

@@ -123,6 +123,8 @@ kiln_status sql_write_execute(struct sql_write *write);
 /* Appends the current row of a statement to write->rows, within the session's limits. */
 kiln_status sql_write_return(struct sql_write *write, sqlite3_stmt *statement);
 kiln_status sql_write_limit_check(const struct sql_write *write);
+/* Is a statement of the session's own writing? */
+bool sql_is_writing(const kiln_sql *sql);
 
 /* ---- sql_scalars.c --------------------------------------------------------------------------- */
 
@@ -313,6 +315,9 @@ kiln_status sql_row_violates(struct sql_row *row, int action);
 /* Is the ORDER of an upsert, with its WHERE, that of the unique key? */
 bool sql_unique_matches(const struct sql_table *table, const struct sql_unique *unique,
                         const struct sql_node *target);
+/* Frees the rules of all tables, with their statements. */
+void sql_rules_drop(kiln_sql *sql);
+void sql_writing_free(kiln_sql *sql);
 
 /* ---- sql_one_row.c --------------------------------------------------------------------------- */
 
@@ -444,6 +449,25 @@ kiln_status sql_index_violation(const struct sql_table *table, const kiln_index_
 /* Do both records have this column, with equal values? */
 bool sql_values_equal(const kiln_record *a, const kiln_record *b, kiln_field field,
                       uint32_t transform);
+int sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out);
+/* Consecutive records of a table.  A call that takes it moves it to the next ones. */
+struct sql_id_slice {
+    uint64_t first_id, count_max;
+    bool is_last; /* the call has reached the end of the table */
+};
+
+enum sql_rewrite {
+    SQL_REWRITE_KEYS,     /* only the computed fields change */
+    SQL_REWRITE_CHECKED,  /* each row must also satisfy NOT NULL and CHECK */
+    SQL_REWRITE_NEW_FIELD /* likewise, but no row has the added field, and no CHECK is new */
+};
+/* Computes the fields of all records again.  `added` gets its default; -1: no column does. */
+kiln_status sql_records_rewrite(struct sql_table *table, int added, enum sql_rewrite kind);
+/* Computes the keys of the table's indexes again.  The change feed shows no update for that, unless
+ * `columns_may_change`: a function of a generated column may have been replaced.  A NULL slice
+ * stands for all records. */
+kiln_status sql_keys_rewrite(struct sql_table *table, bool columns_may_change,
+                             struct sql_id_slice *slice);
 
 /* ---- sql_remote.c; call these only with a remote ---------------------------------------------- */
 
@@ -476,6 +500,11 @@ bool sql_triggers_exist(const struct sql_row *row, enum sql_timing timing);
 kiln_status sql_triggers_fire(struct sql_row *row, enum sql_timing timing);
 /* A native trigger that makes a view call a stored one.  Free it with sqlite3_free. */
 kiln_status sql_trigger_stub(kiln_sql *sql, const struct sql_object *trigger, char **text_out);
+struct sql_routine;
+/* As sql_routine_new, for a stored trigger in its own dialect. */
+kiln_status sql_routine_of_trigger(kiln_sql *sql, const struct sql_object *trigger,
+                                   struct sql_routine **routine_out);
+kiln_status sql_writing_register(kiln_sql *sql);
 
 /* ---- sql_view_probe.c ------------------------------------------------------------------------ */
 
@@ -525,5 +554,10 @@ kiln_status sql_doubts_check(kiln_sql *sql, bool all);
 bool sql_doubts_are_deferred(const kiln_sql *sql);
 /* Might the statement need a check at its end, or cascade? */
 kiln_status sql_references_involve(const struct sql_write *write, bool *involved_out);
+/* Checks the foreign keys that are in doubt: those of the statement, or also the deferred ones. */
+kiln_status sql_doubts_settle(kiln_sql *sql, bool all);
+void sql_doubts_forget(kiln_sql *sql, bool all);
+/* Applies the foreign keys that refer to a table that is about to be dropped. */
+kiln_status sql_references_release(struct sql_table *table);
 
 #endif

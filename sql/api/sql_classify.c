@@ -2,7 +2,7 @@
 /* sql/api/sql_classify.c -- which transaction a statement needs, from its keywords. */
 #include "sql/sql_classify.h"
 
-#include "sql/sql_internal.h"
+#include "sql/schema/sql_ddl.h"
 
 static bool
 changes_rows(struct sql_token token)

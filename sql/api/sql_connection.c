@@ -3,11 +3,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "sql/api/sql_connection.h"
 #include "sql/django/sql_django.h"
 #include "sql/read/sql_forms.h"
 #include "sql/read/sql_rank.h"
 #include "sql/read/sql_shown_times.h"
 #include "sql/read/sql_unconverted.h"
+#include "sql/resolve/sql_origin.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"
 #include "sql/syntax/sql_tree.h"

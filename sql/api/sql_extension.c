@@ -14,7 +14,7 @@
 #ifndef KILN_SQL_EXTENSION
 #define KILN_SQL_EXTENSION
 #endif
-#include "sql/sql_internal.h"
+#include "sql/api/sql_connection.h"
 
 SQLITE_EXTENSION_INIT1
 

@@ -9,7 +9,7 @@
 
 #include <pthread.h>
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 static const int kinds[] = {SQLITE_MUTEX_STATIC_MAIN, SQLITE_MUTEX_STATIC_OPEN,
                             SQLITE_MUTEX_STATIC_PRNG, SQLITE_MUTEX_STATIC_VFS1,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_guard.c -- limits and permissions of a session's own SQLite connection. */
+#include "sql/api/sql_connection.h"
 #include "sql/django/sql_django.h"
 #include "sql/resolve/sql_allowed.h"
-#include "sql/sql_internal.h"
 #include "sql/sql_pooled.h"
 
 enum {

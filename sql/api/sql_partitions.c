@@ -2,9 +2,11 @@
 /* sql/api/sql_partitions.c -- tables with imposed columns; sessions without a database. */
 #include <assert.h>
 
+#include "sql/api/sql_connection.h"
 #include "sql/read/sql_forms.h"
 #include "sql/resolve/sql_functions.h"
-#include "sql/sql_internal.h"
+#include "sql/resolve/sql_origin.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/syntax/sql_tree.h"
 
 static kiln_status

@@ -8,7 +8,7 @@
  * The names are also kept during kiln_sql_use, where no RELEASE commits.  SQLite reports a savepoint
  * only once a statement writes, but PRAGMA foreign_keys must know of it earlier.
  */
-#include "sql/sql_internal.h"
+#include "sql/api/sql_statement.h"
 
 static struct sql_token
 name_of(const char *text)

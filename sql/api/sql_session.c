@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/api/sql_session.c -- the public calls on a session. */
 #include "internal/kiln_sql_frontend.h"
+#include "sql/api/sql_connection.h"
 #include "sql/api/sql_enforcer.h"
 #include "sql/api/sql_state.h"
 #include "sql/resolve/sql_functions.h"
-#include "sql/sql_internal.h"
+#include "sql/sql_write_internal.h"
 
 /* Every program that can open a session gets the rules for its records too. */
 __attribute__((constructor)) static void

@@ -13,7 +13,7 @@
 #include <pthread.h>
 
 #include "internal/kiln_sql_frontend.h"
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_switches.h"
 

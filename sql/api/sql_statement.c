@@ -7,6 +7,8 @@
 #include "sql/catalog/sql_named.h"
 #include "sql/read/sql_index_use.h"
 #include "sql/rewrite/sql_flatten.h"
+#include "sql/rewrite/sql_rewrite.h"
+#include "sql/schema/sql_ddl.h"
 
 enum { WINDOW_BYTES_MIN = 4096 };
 

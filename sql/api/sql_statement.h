@@ -50,4 +50,9 @@ struct kiln_sql_statement {
 struct sql_direct *sql_statement_direct_new(const kiln_sql_statement *statement);
 kiln_status sql_statement_compile(kiln_sql_statement *statement);
 
+/* Before SAVEPOINT, RELEASE or ROLLBACK TO runs, and after it has succeeded. */
+kiln_status sql_savepoint_prepare(kiln_sql *sql, const char *text, bool is_outermost,
+                                  bool *commits_out);
+void sql_savepoint_note(kiln_sql *sql, const char *text, bool is_outermost);
+
 #endif

@@ -4,6 +4,7 @@
 #include "sql/api/sql_state.h"
 #include "sql/api/sql_statement.h"
 #include "sql/catalog/sql_named.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_pooled.h"
 
 enum { BATCH_ROWS_DEFAULT = 1024, BATCH_BYTES_MAX = 1 << 20, COMPILES_MAX = 50 };

@@ -8,9 +8,9 @@
  */
 #include <pthread.h>
 
+#include "sql/api/sql_connection.h"
 #include "sql/api/sql_fork.h"
 #include "sql/attach/sql_attached.h"
-#include "sql/sql_internal.h"
 
 enum { SECTOR_BYTES = 4096 };
 

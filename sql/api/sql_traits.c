@@ -2,6 +2,7 @@
 /* sql/api/sql_traits.c -- what a binding must know of a text (kiln_sql_frontend.h). */
 #include "internal/kiln_sql_frontend.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_vacuum.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_switches.h"

@@ -3,7 +3,7 @@
 #ifndef SQL_ATTACHED_H
 #define SQL_ATTACHED_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* The size of the sqlite3_file that sql_attached_open fills. */
 enum { SQL_ATTACHED_BYTES = 64 };

@@ -9,7 +9,7 @@
  */
 #include <pthread.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 enum { WRAPPERS = 4 };
 #define UNIX_EPOCH_JULIAN_MS INT64_C(210866760000000)

@@ -3,7 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 void
 sql_message(kiln_sql *sql, const char *format, ...)

@@ -2,7 +2,7 @@
 /* sql/catalog/sql_callbacks.c -- what the functions and modules that SQLite calls have in common. */
 #include <time.h>
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 uint64_t
 sql_now_ns(void)

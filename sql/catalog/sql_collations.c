@@ -5,7 +5,7 @@
  * A transform is a collation of the same name.  "words" and "trigrams" exist only in the shadow
  * that interprets CREATE INDEX, because they cannot compare.
  */
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* SQLite cannot be told of an error here, so a shortage of memory compares the bytes. */
 static int

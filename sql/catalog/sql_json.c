@@ -2,7 +2,6 @@
 /* sql/catalog/sql_json.c -- groups and repeated fields as JSON text. */
 #include "internal/kiln_inference.h"
 #include "sql/catalog/sql_rows.h"
-#include "sql/sql_internal.h"
 
 enum { JSON_BYTES_FIRST = 512 };
 

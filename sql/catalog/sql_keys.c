@@ -5,7 +5,7 @@
  * A key from 1 to SQL_KEYS_END - 1 is the id itself.  Any other key gets a *spare* id, from
  * SQL_KEYS_END on, so that it cannot take the id of a later row.
  */
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 kiln_status
 sql_spare_id(kiln_txn *txn, kiln_container container, int64_t key, kiln_record *scratch,

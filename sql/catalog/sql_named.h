@@ -14,7 +14,7 @@
 #ifndef SQL_NAMED_H
 #define SQL_NAMED_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* May the statement in sql->naming use a partial version of this table? */
 bool sql_named_suffices(const struct sql_table *table);

@@ -15,7 +15,7 @@
 #ifndef SQL_NULL_TESTS_H
 #define SQL_NULL_TESTS_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 #define SQL_NULL_TEST_PREFIX "kiln$null:"
 

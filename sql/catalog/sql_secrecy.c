@@ -5,7 +5,7 @@
  * SQLite ignores SQLCipher's statements.  And the VFS of a program's own connection cannot be
  * replaced with that of sql_temp.c, so its temporary data must stay in memory.
  */
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 enum { TEMP_STORE_MEMORY = 2 };
 

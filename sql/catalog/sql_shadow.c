@@ -5,8 +5,8 @@
  * A *shadow* is an in-memory database with empty native copies of some tables.  DDL runs there
  * first, and pragmas then reveal what it meant.
  */
+#include "sql/catalog/sql_catalog.h"
 #include "sql/read/sql_rank.h"
-#include "sql/sql_internal.h"
 
 enum { PROGRESS_STEPS = 4096 };
 

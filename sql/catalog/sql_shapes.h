@@ -3,7 +3,7 @@
 #ifndef SQL_SHAPES_H
 #define SQL_SHAPES_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* Call it for each value of sql_value_of_column that a result may have.  `is_json`: that call has
  * returned JSON. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/catalog/sql_texts.c -- what the text of a statement or of a stored object may name. */
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 enum { UNTRUSTED_QUERIES_MAX = 2000 };
 

@@ -14,8 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "sql/catalog/sql_catalog.h"
 #include "sql/django/sql_django.h"
-#include "sql/sql_internal.h"
 
 #define LIBRARY "libpcre2-8.so.0"
 

@@ -19,7 +19,7 @@
 #ifndef BINDINGS_SQL_INDEX_USE_H
 #define BINDINGS_SQL_INDEX_USE_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* For xBestIndex.  Makes the templates of the table's keys known to the session. */
 void sql_templates_note(const struct sql_table *table);
@@ -32,8 +32,6 @@ kiln_status sql_hints_add(kiln_sql *sql, const char *text, bool sorts, char **te
 kiln_status sql_index_view_correct(kiln_sql *sql, const char *text, char **text_out);
 /* If so, SQLite has names for parameters that the caller has written as ?. */
 bool sql_has_hints(sqlite3_stmt *statement);
-/* sql_rewrite.c: as sql_prepare, for a caller that prepares again after a change of the schema. */
-kiln_status sql_prepare_outermost(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
 /* xFindFunction for hints. */
 int sql_hint_find(const struct sql_table *table, const char *name,
                   void (**function_out)(sqlite3_context *, int, sqlite3_value **));

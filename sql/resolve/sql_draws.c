@@ -6,8 +6,8 @@
  * is compiled twice more.  In one *probe* SQLite checks every doubtful condition again, and in the
  * other none.  Their programs differ in the number of draws only if such a condition has one.
  */
+#include "sql/catalog/sql_catalog.h"
 #include "sql/resolve/sql_functions.h"
-#include "sql/sql_internal.h"
 
 enum { EXPLAIN_ADDRESS, EXPLAIN_OPCODE, EXPLAIN_P1, EXPLAIN_P2, EXPLAIN_P3, EXPLAIN_P4 };
 

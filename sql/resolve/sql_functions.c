@@ -10,7 +10,7 @@
  */
 #include "sql/resolve/sql_functions.h"
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 enum { LIST_NAME, LIST_BUILTIN, LIST_TYPE, LIST_FLAGS = 5 };
 enum {

@@ -84,4 +84,27 @@ kiln_status sql_origins_of_row(struct sql_tracer *tracer, const struct sql_node 
 /* NULL: no column has this name. */
 const struct sql_origin *sql_origins_named(struct sql_origins origins, const char *name);
 
+/* For a stand-in of a column, such as the parameter for NEW.x.  If the column converts, this appends
+ * a "(" with a comment that names it, and returns true.  The caller then appends the ")". */
+bool sql_column_note(const struct sql_table *table, const struct sql_column *column,
+                     sqlite3_str *text);
+/* The same for a value of a widened column that has this type.  It always appends. */
+void sql_type_note(const struct sql_table *table, const struct sql_column *column, kiln_type type,
+                   sqlite3_str *text);
+#define SQL_WIDENED_MARK "/*kiln$widened*/" /* in a text whose parameters have got numbers */
+kiln_status sql_view_column_note(kiln_sql *sql, const char *view, struct sql_token column,
+                                 sqlite3_str *text, bool *noted_out);
+bool sql_has_origin_note(const char *text);
+
+/* ---- sql_stored.c ---------------------------------------------------------------------------- */
+
+enum {
+    SQL_STORED_CHECKS = 1 << 9, /* a value that would change is an error */
+    SQL_STORED_FINDS = 1 << 10  /* so is one that is stored as null, because nothing equals it */
+};
+/* The rest of a call after its value; free it with sqlite3_free.  NULL if memory is short. */
+char *sql_stored_arguments(const struct sql_table *table, const struct sql_column *column,
+                           uint32_t flags);
+void sql_stored_function(sqlite3_context *context, int argc, sqlite3_value **argv);
+
 #endif

@@ -9,7 +9,7 @@
 #ifndef SQL_RUNNING_H
 #define SQL_RUNNING_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 struct sql_running {
     kiln_sql *sql;

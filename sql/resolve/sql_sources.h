@@ -8,7 +8,7 @@
 #ifndef BINDINGS_SQL_SOURCES_H
 #define BINDINGS_SQL_SOURCES_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 #include "sql/syntax/sql_tree.h"
 
 /* A table, view or subquery after FROM, JOIN, INTO, UPDATE or IN; or a join in parentheses. */

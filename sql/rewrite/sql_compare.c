@@ -22,6 +22,7 @@
  */
 #include "sql/resolve/sql_using.h"
 #include "sql/resolve/sql_widened.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_assert.h"
 #include "sql/syntax/sql_edits.h"
 

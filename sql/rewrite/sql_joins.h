@@ -8,7 +8,7 @@
 #ifndef SQL_JOINS_H
 #define SQL_JOINS_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* It changes no result.  *text_out is NULL if nothing applies. */
 kiln_status sql_joins_tune(kiln_sql *sql, const char *text, char **text_out);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/rewrite/sql_master.c -- makes a text name kiln's sqlite_master. */
 #include "sql/resolve/sql_sources.h"
+#include "sql/rewrite/sql_rewrite.h"
 
 static bool
 names_master(struct sql_token token)

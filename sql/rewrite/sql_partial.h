@@ -3,7 +3,7 @@
 #ifndef BINDINGS_SQL_PARTIAL_H
 #define BINDINGS_SQL_PARTIAL_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 struct sql_partial {
     kiln_index_test tests[KILN_INDEX_TESTS_MAX];

@@ -16,7 +16,7 @@
 #ifndef SQL_QUOTES_H
 #define SQL_QUOTES_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* The copy of a view or a trigger.  Its results keep their names. */
 kiln_status sql_quotes_correct(kiln_sql *sql, const struct sql_object *object, char **text_out);

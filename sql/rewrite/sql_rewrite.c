@@ -14,8 +14,10 @@
  * - Comparisons with a program's function that may be random call it only once (sql_varying.c).
  * - Comparisons of indexed expressions get hints (sql_index_use.h).
  */
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/read/sql_index_use.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/resolve/sql_origin.h"
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_first_rows.h"
 #include "sql/rewrite/sql_joins.h"

@@ -15,7 +15,7 @@
 #ifndef SQL_ROWIDS_H
 #define SQL_ROWIDS_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* *text_out is NULL if nothing changes.
  * errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */

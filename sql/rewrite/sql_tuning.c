@@ -12,6 +12,7 @@
 #include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_sources.h"
 #include "sql/rewrite/sql_first_rows.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/syntax/sql_edits.h"
 
 enum { EQUAL_COLUMNS_MAX = 32, JOINED_TABLES_MIN = 3 };

@@ -8,9 +8,12 @@
  */
 #include "kiln_expiry.h"
 #include "sql/rewrite/sql_quotes.h"
+#include "sql/rewrite/sql_rewrite.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_remote_alter.h"
 #include "sql/sql_schema_internal.h"
+#include "sql/sql_write_internal.h"
 
 enum { POLL_RECORDS = 1024 };
 

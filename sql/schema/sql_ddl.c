@@ -6,10 +6,12 @@
  * attached tables.  A statement for kiln is interpreted (sql_definition.c) or runs on a shadow
  * (sql_shadow.c), and its effect is then repeated in the dictionary.
  */
+#include "sql/schema/sql_ddl.h"
 #include "internal/kiln_rules.h"
 #include "sql/read/sql_foreign.h"
 #include "sql/resolve/sql_allowed.h"
 #include "sql/resolve/sql_origin.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_temp_objects.h"

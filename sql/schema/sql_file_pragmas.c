@@ -5,6 +5,7 @@
  * They are answered only after PRAGMA sqlite_defaults.  They describe what has been committed.
  */
 #include "kiln_monitor.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_schema_internal.h"
 
 enum { FINDINGS_MAX = 100 }; /* as in SQLite */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/schema/sql_index_build.c -- the steps of CREATE INDEX in the background; see sql_indexes.h. */
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_indexes.h"
 #include "sql/sql_write_internal.h"
 

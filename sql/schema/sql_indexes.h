@@ -4,7 +4,7 @@
 #define BINDINGS_SQL_INDEXES_H
 
 #include "internal/kiln_provisional.h"
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /*
  * On a replicated database, a CREATE INDEX outside a transaction runs twice, so that no writer waits
@@ -33,5 +33,11 @@ kiln_status sql_index_build_run(kiln_sql *sql, const char *table, struct sql_ind
                                 kiln_status (*run)(void *context), void *context);
 kiln_status sql_index_create(struct sql_table *table, const char *name, const char *text,
                              struct sql_index_build *build);
+
+/* Defines the indexes of the constraints of a new table. */
+kiln_status sql_constraints_define(const struct sql_table *table);
+kiln_status sql_constraints_rename(const struct sql_table *table, const char *name);
+kiln_status sql_index_name_free(kiln_sql *sql, const char *name);
+kiln_status sql_index_drop(kiln_sql *sql, const kiln_index_info *index);
 
 #endif

@@ -2,7 +2,9 @@
 /* sql/schema/sql_listing.c -- the module of the tables that list the schema. */
 #include "sql/catalog/sql_rows.h"
 #include "sql/resolve/sql_running.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_statistics.h"
+#include "sql/sql_write_internal.h"
 
 enum { USED_BITS = 8 }; /* of idxNum; the arguments follow */
 

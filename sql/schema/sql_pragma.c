@@ -7,6 +7,7 @@
  */
 #include "kiln_monitor.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_vacuum.h"
 #include "sql/syntax/sql_pragma_value.h"

@@ -12,7 +12,9 @@
  */
 #include "sql/read/sql_foreign.h"
 #include "sql/rewrite/sql_partial.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_statistics.h"
+#include "sql/sql_write_internal.h"
 
 struct request {
     kiln_sql *sql;

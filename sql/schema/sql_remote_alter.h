@@ -3,7 +3,7 @@
 #ifndef SQL_REMOTE_ALTER_H
 #define SQL_REMOTE_ALTER_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* Rename a column's field in the dictionary.  `name` NULL drops the column. */
 kiln_status sql_remote_column_change(const struct sql_table *table, const struct sql_column *column,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "sql/resolve/sql_sources.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_statistics.h"
 
 enum { MASTER_WIDTH = 5 };

@@ -7,6 +7,7 @@
  * is the only stored state: CREATE TABLE removes the clause from the text, and listings add it.
  */
 #include "kiln_feed.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/syntax/sql_edits.h"
 

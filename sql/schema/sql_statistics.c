@@ -2,6 +2,9 @@
 /* sql/schema/sql_statistics.c -- see sql/schema/sql_statistics.h and docs/internals/format.md. */
 #include "sql/schema/sql_statistics.h"
 
+#include "sql/rewrite/sql_rewrite.h"
+#include "sql/schema/sql_ddl.h"
+
 #include <stdlib.h>
 
 #define COLLECTION "kiln.statistics"

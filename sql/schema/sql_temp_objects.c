@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_schema_internal.h"
 
 #define NOTE_START " /*kiln$written "

@@ -3,7 +3,7 @@
 #ifndef SQL_VACUUM_H
 #define SQL_VACUUM_H
 
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 /* Is the statement VACUUM or VACUUM main?  SQLite runs that of any other schema. */
 bool sql_vacuum_is(const char *text);

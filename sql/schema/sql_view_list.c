@@ -11,6 +11,7 @@
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_partial.h"
 #include "sql/rewrite/sql_quotes.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/rewrite/sql_rowids.h"
 #include "sql/sql_schema_internal.h"
 

@@ -8,6 +8,7 @@
  */
 #include "sql/read/sql_index_use.h"
 #include "sql/rewrite/sql_quotes.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/schema/sql_temp_objects.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"

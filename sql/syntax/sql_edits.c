@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 /* In their order at one place. */
 enum role { CLOSES, OPENS, REPLACES };

@@ -4,7 +4,7 @@
  *
  * It serves the parser, and to route a statement by its first words.  It validates nothing.
  */
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 static const bool word_bytes[256] = {['a' ... 'z'] = true, ['A' ... 'Z'] = true,
                                      ['0' ... '9'] = true, ['_'] = true,

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 enum { VARIABLES_MAX = 1 << 18 }; /* builds of SQLite allow up to 250,000 */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/syntax/sql_spans.c -- copies parts of a text, and compares expressions. */
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 #include "sql/syntax/sql_tree.h"
 
 void

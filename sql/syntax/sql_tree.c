@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 enum { INTEGER_DIGITS_MAX = 18 };
 

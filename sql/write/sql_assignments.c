@@ -14,6 +14,7 @@
  *            (WITH kiln$values(c0, c1) AS (SELECT ...)
  *             SELECT kiln$keep(1, c0, c1) FROM kiln$values)
  */
+#include "sql/resolve/sql_origin.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- compiling ------------------------------------------------------------------------------- */

@@ -21,6 +21,7 @@
  * xUpdate evaluates the SET.
  */
 #include "sql/read/sql_foreign.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- matching -------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
  * SQLite refuses upserts and most of RETURNING on a virtual table.  So those clauses are left out of
  * the *main* statement, and each is compiled as a query on the table of one row (sql_one_row.c).
  */
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 /* A write to one of kiln's tables, while it is compiled. */

@@ -6,6 +6,7 @@
  * columns' affinities and collations.  A query that is stepped again gets the next such row.
  */
 #include "sql/resolve/sql_sources.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 enum { SQLITE_HAVING_ALONE = 3039000 }; /* without GROUP BY */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/write/sql_references.c -- reads foreign keys, and looks up parents and children. */
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
 

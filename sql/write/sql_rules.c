@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/write/sql_rules.c -- collects the rules of a table, and applies those about one row alone. */
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 /* ---- the session's state --------------------------------------------------------------------- */

@@ -7,6 +7,7 @@
  */
 #include <math.h>
 
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 /* Is it one top-level field, and not another name or a path? */

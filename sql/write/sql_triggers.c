@@ -5,6 +5,7 @@
  * Each statement of a trigger is compiled by itself.  OLD.x and NEW.x become parameters, and RAISE
  * becomes a function.  A view gets a native trigger that calls the stored one.
  */
+#include "sql/resolve/sql_origin.h"
 #include "sql/rewrite/sql_quotes.h"
 #include "sql/sql_write_internal.h"
 

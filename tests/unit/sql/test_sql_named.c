@@ -4,7 +4,7 @@
 
 #include "engine/records/store/records_state.h"
 #include "kiln_json.h"
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 #include "tests/unit/sql/sql_testing.h"
 
 enum { RECORDS = 3000 };

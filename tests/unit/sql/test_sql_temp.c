@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "internal/kiln_frontend.h"
-#include "sql/sql_internal.h"
+#include "sql/api/sql_connection.h"
 #include "tests/unit/sql/sql_testing.h"
 
 #define MARKER "a marker text"
