@@ -9,7 +9,7 @@
 kiln_status sql_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
 /* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
 kiln_status sql_prepare_owned(kiln_sql *sql, char *text, sqlite3_stmt **statement_out);
-/* sql_rewrite.c: as sql_prepare, for a caller that prepares again after a change of the schema. */
+/* As sql_prepare, for a caller that prepares again after a change of the schema. */
 kiln_status sql_prepare_outermost(kiln_sql *sql, const char *text, sqlite3_stmt **statement_out);
 /* Corrections that only add speed.  The second needs loaded tables.  *text_out is NULL if nothing
  * changes. */

@@ -101,6 +101,8 @@ void sql_parse_script(struct sql_parser *parser, struct sql_node *script);
 
 /* ---- sql_parser_definitions.c ---------------------------------------------------------------- */
 
+/* The name of a type with its size, as one token.  It may be empty. */
+struct sql_token sql_parse_type(struct sql_parser *parser);
 /* The current token is CREATE, DROP or ALTER.  False if it has left the rest unread. */
 bool sql_parse_definition(struct sql_parser *parser, struct sql_node *statement);
 

@@ -202,8 +202,8 @@ constraint_read(struct sql_parser *parser, struct sql_node *constraint)
 /* ---- tables and indexes ---------------------------------------------------------------------- */
 
 /* As in SQLite, it takes the words GENERATED ALWAYS too. */
-static struct sql_token
-type_read(struct sql_parser *parser)
+struct sql_token
+sql_parse_type(struct sql_parser *parser)
 {
     const char *start = parser->at.text;
 
@@ -221,7 +221,7 @@ item_read(struct sql_parser *parser)
 
     if (sql_token_is_name(parser->at)) {
         item->name = sql_parser_advance(parser);
-        item->qualifier = type_read(parser);
+        item->qualifier = sql_parse_type(parser);
     }
     while (!sql_parser_at_end(parser) && parser->at.text[0] != ',' && parser->at.text[0] != ')') {
         struct sql_node *constraint = sql_parser_begin(parser, TREE_CONSTRAINT);

@@ -220,9 +220,11 @@ select_read(struct sql_parser *parser)
     }
     clause_add(parser, select, "HAVING", TREE_HAVING);
     for (bool more = sql_parser_take(parser, "WINDOW"); more; more = sql_parser_take(parser, ",")) {
-        (void)sql_parser_name(parser);
+        const struct sql_token name = sql_parser_name(parser);
+
         sql_parser_expect(parser, "AS");
         sql_parser_add(parser, select, sql_parse_window(parser));
+        select->last->qualifier = name;
     }
     return sql_parser_end(parser, select);
 }
@@ -293,16 +295,18 @@ query_fill(struct sql_parser *parser, struct sql_node *query, bool is_inserted)
 {
     static const char *const compounds[] = {"UNION", "EXCEPT", "INTERSECT", NULL};
 
-    for (bool merges = false;; is_inserted = false) {
+    for (struct sql_token merging = {SQL_END, "", 0};; is_inserted = false) {
         struct sql_node *arm = sql_token_is(parser->at, "VALUES") ? values_read(parser, is_inserted)
                                                                   : select_read(parser);
 
-        arm->op = merges ? TREE_MERGES : 0;
+        arm->name = merging;
+        arm->op = merging.size > 0 ? TREE_MERGES : 0;
         sql_parser_add(parser, query, arm);
         if (!sql_token_among(parser->at, compounds))
             break;
-        (void)sql_parser_advance(parser);
-        merges = !sql_parser_take(parser, "ALL");
+        merging = sql_parser_advance(parser);
+        if (sql_parser_take(parser, "ALL"))
+            merging = (struct sql_token){SQL_END, "", 0};
     }
     order_and_limit_add(parser, query);
 }

@@ -160,6 +160,7 @@ cast_read(struct sql_parser *parser)
     sql_parser_expect(parser, "(");
     sql_parser_add(parser, cast, sql_parse_value(parser));
     sql_parser_expect(parser, "AS");
+    cast->qualifier = sql_parse_type(parser);
     sql_parser_close(parser, true);
     return sql_parser_leave(parser, cast);
 }

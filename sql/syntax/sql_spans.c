@@ -42,15 +42,6 @@ sql_list_next(struct sql_token *at_inout, struct sql_span *item_out)
     return true;
 }
 
-static struct sql_token
-qualifier_skip(struct sql_token at)
-{
-    struct sql_token next = sql_token_after(at);
-    bool number = at.text[0] >= '0' && at.text[0] <= '9';
-
-    return next.text[0] == '.' && at.kind != SQL_OTHER && !number ? sql_token_after(next) : at;
-}
-
 static bool
 tokens_equal(struct sql_token a, struct sql_token b)
 {
@@ -61,20 +52,50 @@ tokens_equal(struct sql_token a, struct sql_token b)
     return a.size == b.size && memcmp(a.text, b.text, a.size) == 0;
 }
 
+/* For the parts that have no nodes: a constant, a type and the frame of a window. */
 static bool
 spans_equal(struct sql_span a, struct sql_span b)
 {
     struct sql_token left = sql_token_at(a.text), right = sql_token_at(b.text);
 
     while (left.text < a.end && right.text < b.end) {
-        left = qualifier_skip(left);
-        right = qualifier_skip(right);
         if (!tokens_equal(left, right))
             return false;
         left = sql_token_after(left);
         right = sql_token_after(right);
     }
     return left.text >= a.end && right.text >= b.end;
+}
+
+static struct sql_span
+type_of(const struct sql_node *cast)
+{
+    return (struct sql_span){cast->qualifier.text, cast->qualifier.text + cast->qualifier.size};
+}
+
+/* What follows the keys of a window, up to its end. */
+static struct sql_span
+frame_of(const struct sql_node *window)
+{
+    return (struct sql_span){window->last != NULL ? window->last->span.end : window->span.text,
+                             window->span.end};
+}
+
+/* Compares two nodes of one kind, without their children. */
+static bool
+labels_alike(const struct sql_node *a, const struct sql_node *b)
+{
+    switch (a->kind) {
+    case TREE_COLUMN: return sql_tokens_name_alike(a->name, b->name);
+    case TREE_NUMBER:
+    case TREE_BLOB: return spans_equal(a->span, b->span);
+    case TREE_CAST: return spans_equal(type_of(a), type_of(b));
+    case TREE_COMPARE: return true; /* `op` stands for all spellings of the name */
+    case TREE_WINDOW:
+        return tokens_equal(a->name, b->name) && tokens_equal(a->qualifier, b->qualifier) &&
+               spans_equal(frame_of(a), frame_of(b));
+    default: return tokens_equal(a->name, b->name) && a->is_distinct == b->is_distinct;
+    }
 }
 
 bool
@@ -84,27 +105,9 @@ sql_values_alike(const struct sql_node *a, const struct sql_node *b)
     b = sql_node_bare(b);
     if (a->kind != b->kind || a->op != b->op || a->negated != b->negated)
         return false;
-    switch (a->kind) {
-    case TREE_COLUMN: return sql_tokens_name_alike(a->name, b->name);
-    case TREE_ISNULL: return sql_values_alike(a->first, b->first);
-    case TREE_CALL:
-    case TREE_COLLATE:
-    case TREE_PREFIX:
-    case TREE_INFIX:
-    case TREE_PATTERN:
-        if (!tokens_equal(a->name, b->name) || a->is_distinct != b->is_distinct)
-            return false;
-        break;
-    case TREE_ROW:
-    case TREE_COMPARE:
-    case TREE_BETWEEN:
-    case TREE_IN:
-    case TREE_NOT:
-    case TREE_AND:
-    case TREE_OR: break;
-    default: return spans_equal(a->span, b->span);
-    }
-    if (a->count != b->count)
+    if (a->kind == TREE_ISNULL)
+        return sql_values_alike(a->first, b->first);
+    if (a->count != b->count || !labels_alike(a, b))
         return false;
     for (a = a->first, b = b->first; a != NULL; a = a->next, b = b->next)
         if (!sql_values_alike(a, b))

@@ -32,7 +32,7 @@ enum sql_kind {
     TREE_PARENS,  /* value */
     TREE_ROW,     /* values; also the list of an IN, or the arguments of a table */
     TREE_CALL,    /* values [ORDER] [FILTER] [WINDOW] */
-    TREE_CAST,    /* value */
+    TREE_CAST,    /* value; the qualifier is the type */
     TREE_CASE,    /* [value] WHEN... [ELSE] */
     TREE_COLLATE, /* value */
     TREE_PREFIX,  /* value; the name is +, - or ~ */
@@ -51,7 +51,7 @@ enum sql_kind {
     TREE_WHEN,   /* value value */
     TREE_ELSE,   /* value */
     TREE_FILTER, /* value */
-    TREE_WINDOW, /* values [ORDER] */
+    TREE_WINDOW, /* values [ORDER]; the qualifier is the name that it defines */
     TREE_WITH,   /* COMMON... */
     TREE_COMMON, /* [NAMES] QUERY */
     TREE_NAMES,  /* NAME... */
@@ -87,7 +87,8 @@ enum sql_kind {
 #define TREE_BIT(kind) (UINT64_C(1) << (kind))
 
 enum { TREE_LEFT = 1, TREE_RIGHT = 2, TREE_NATURAL = 4 }; /* a FULL JOIN has the first two */
-enum { TREE_MERGES = 1 }; /* a SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT */
+/* A SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT.  Its name is that word. */
+enum { TREE_MERGES = 1 };
 enum { TREE_MATERIALIZED = 1 }; /* of a COMMON */
 enum { TREE_DESCENDING = 1, TREE_NULLS_FIRST = 2, TREE_NULLS_LAST = 4 };
 
