@@ -3,6 +3,7 @@
 #include "sql/sql_for_update.h"
 
 #include "sql/catalog/sql_record_column.h"
+#include "sql/resolve/sql_functions.h"
 #include "sql/sql_read_internal.h"
 #include "sql/syntax/sql_tree.h"
 
@@ -91,11 +92,11 @@ query_find(const struct sql_tree *tree, const char *mark)
 
 /* Does each row of the result come from one row of each table, and the same in every run? */
 static bool
-is_plain(const struct sql_node *query, const struct sql_node *select)
+is_plain(kiln_sql *sql, const struct sql_node *query, const struct sql_node *select)
 {
     return !select->is_distinct && sql_node_child(select, TREE_GROUP) == NULL &&
            !sql_query_names_outer(query) &&
-           !sql_node_aggregates(sql_node_child(select, TREE_RESULTS));
+           !sql_node_aggregates(sql, sql_node_child(select, TREE_RESULTS));
 }
 
 static bool
@@ -192,7 +193,7 @@ sql_for_update_plan(kiln_sql *sql, const char *text, struct sql_for_update *plan
     if (mark == NULL || strstr(mark + 1, SQL_FOR_UPDATE) != NULL)
         return;
     if ((plan->query = query_find(plan->tree, mark)) == NULL ||
-        (select = sql_query_select(plan->query)) == NULL || !is_plain(plan->query, select))
+        (select = sql_query_select(plan->query)) == NULL || !is_plain(sql, plan->query, select))
         return;
     if (plan->mode != SQL_LOCK_SKIPS && has_random_call(plan->query))
         return;

@@ -126,3 +126,39 @@ sql_function_name_traits(kiln_sql *sql, const char *name)
     }
     return found != 0 ? found & ALL_TRAITS : ALL_TRAITS;
 }
+
+/* As in SQLite, an added function precedes a built-in one, and an exact count of arguments precedes
+ * any count.  After an error, assume that it does. */
+bool
+sql_call_aggregates(kiln_sql *sql, const struct sql_node *call)
+{
+    char name[SQL_NAME_BYTES];
+    int count = 0;
+
+    if (call->kind != TREE_CALL || sql_call_is_plain(sql, call) ||
+        !sql_token_name(call->name, name))
+        return false;
+    SQL_EACH_CHILD (argument, call)
+        count += sql_node_is_value(argument) && argument->kind != TREE_STAR;
+    char *query = sqlite3_mprintf(
+        "SELECT type <> 's' FROM pragma_function_list WHERE name = %Q COLLATE NOCASE "
+        "AND (narg = %d OR narg < 0) ORDER BY builtin, narg DESC",
+        name, count);
+    const bool aggregates = sql_ask(sql, query) != 0;
+
+    sqlite3_free(query);
+    return aggregates;
+}
+
+bool
+sql_node_aggregates(kiln_sql *sql, const struct sql_node *top)
+{
+    const struct sql_node *at = top;
+
+    while (at != NULL) {
+        if (at->kind == TREE_WINDOW || sql_call_aggregates(sql, at))
+            return true;
+        at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(top, at);
+    }
+    return false;
+}

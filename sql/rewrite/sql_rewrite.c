@@ -17,6 +17,7 @@
 #include "sql/rewrite/sql_rewrite.h"
 #include "sql/read/sql_index_use.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_origin.h"
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_first_rows.h"
@@ -60,36 +61,33 @@ is_limited_join(const struct sql_node *update)
 
 /* Is this part of a SET inside the arguments of an aggregate? */
 static bool
-is_in_aggregate(const struct sql_node *value)
+is_in_aggregate(kiln_sql *sql, const struct sql_node *value)
 {
-    while (value->kind != TREE_SET && !sql_node_aggregates(value))
+    while (value->kind != TREE_SET && !sql_call_aggregates(sql, value))
         value = value->parent;
-    SQL_EACH_CHILD (child, value)
-        if (sql_node_aggregates(child))
-            return false;
-    return value->kind == TREE_CALL;
+    return value->kind != TREE_SET && sql_node_child(value, TREE_WINDOW) == NULL;
 }
 
 /* Does it have an aggregate, and a column outside of those? */
 static bool
-has_bare_column(const struct sql_node *set)
+has_bare_column(kiln_sql *sql, const struct sql_node *set)
 {
-    if (!sql_node_aggregates(set))
+    if (!sql_node_aggregates(sql, set))
         return false;
     SQL_EACH_NODE (column, set, TREE_BIT(TREE_COLUMN))
-        if (!is_in_aggregate(column))
+        if (!is_in_aggregate(sql, column))
             return true;
     return false;
 }
 
 /* Does a trigger of SQLite's own run this UPDATE?  sql_write_may_aggregate could not tell. */
 static bool
-is_aggregating_step(const struct sql_node *update)
+is_aggregating_step(kiln_sql *sql, const struct sql_node *update)
 {
     return update->kind == TREE_UPDATE && update->parent->kind == TREE_OTHER &&
            sql_token_defines(sql_token_at(update->parent->span.text)) &&
            sql_node_child(update, TREE_FROM) != NULL &&
-           has_bare_column(sql_node_child(update, TREE_SET));
+           has_bare_column(sql, sql_node_child(update, TREE_SET));
 }
 
 static kiln_status
@@ -110,7 +108,7 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return sql_fail(sql, KILN_INVALID,
                         "an UPDATE with FROM cannot have a LIMIT or an ORDER BY; "
                         "select the keys in a subquery");
-    if (is_aggregating_step(source->node->parent))
+    if (is_aggregating_step(sql, source->node->parent))
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "a temporary trigger cannot have a column beside an aggregate in the SET "
                         "of an UPDATE with FROM; write the aggregate in a subquery");

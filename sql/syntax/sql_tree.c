@@ -182,31 +182,6 @@ sql_node_calls(const struct sql_node *node, const char *const *names)
     return *names != NULL;
 }
 
-bool
-sql_node_aggregates(const struct sql_node *top)
-{
-    static const char *const aggregates[] = {"count",
-                                             "sum",
-                                             "total",
-                                             "avg",
-                                             "group_concat",
-                                             "json_group_array",
-                                             "json_group_object",
-                                             "string_agg",
-                                             NULL};
-    static const char *const extremes[] = {"min", "max", NULL};
-    const struct sql_node *at = top;
-
-    while (at != NULL) {
-        if (at->kind == TREE_WINDOW || sql_node_calls(at, aggregates))
-            return true;
-        if (sql_node_calls(at, extremes) && at->count == 1)
-            return true;
-        at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(top, at);
-    }
-    return false;
-}
-
 const struct sql_node *
 sql_node_clause(const struct sql_node *node)
 {

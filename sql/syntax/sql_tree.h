@@ -248,8 +248,6 @@ bool sql_node_calls(const struct sql_node *node, const char *const *names);
 /* Are they one expression, apart from quotes, case, qualifiers, parentheses and the spelling of
  * operators?  It is in sql_spans.c. */
 bool sql_values_alike(const struct sql_node *a, const struct sql_node *b);
-/* Does it call a window function or a common aggregate, outside its subqueries? */
-bool sql_node_aggregates(const struct sql_node *top);
 /* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */
 const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql_constraint op);
 /* The first child of a kind; NULL if there is none, or `node` is NULL. */
