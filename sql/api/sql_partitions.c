@@ -251,7 +251,7 @@ bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count
 static kiln_status
 bare_view_correct(kiln_sql *sql, const char *text)
 {
-    struct sql_token name = sql_token_after(sql_token_after(sql_token_at(text)));
+    const struct sql_token name = sql_head_of(text).name;
     char *corrected = NULL, *drop = NULL;
     sqlite3_stmt *statement = NULL;
     kiln_status rc = sql_comparisons_correct(sql, text, &corrected);

@@ -67,10 +67,7 @@ setting_add(struct places *places)
 
     if (!sql_setting_read(places->text, &setting))
         return;
-    struct sql_token token = sql_token_at(places->text);
-
-    while (strchr("=(", sql_token_after(token).text[0]) == NULL)
-        token = sql_token_after(token);
+    const struct sql_token token = sql_head_of(places->text).name;
     const struct sql_span name = span_of_token(token);
     const bool is_quoted = token.kind == SQL_QUOTED;
 

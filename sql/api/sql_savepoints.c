@@ -10,21 +10,10 @@
  */
 #include "sql/api/sql_statement.h"
 
-static struct sql_token
-name_of(const char *text)
-{
-    struct sql_token name = sql_token_at(text);
-
-    while (sql_token_after(name).kind != SQL_END)
-        name = sql_token_after(name);
-    return name;
-}
-
-/* How many savepoints there are up to the newest one that the statement names; 0: none. */
+/* How many savepoints there are up to the newest one with this name; 0: none. */
 static uint32_t
-depth_of(const kiln_sql *sql, const char *text)
+depth_of(const kiln_sql *sql, struct sql_token name)
 {
-    const struct sql_token name = name_of(text);
     uint32_t depth = sql->savepoint_count;
 
     while (depth > 0 && !sql_token_names(name, sql->savepoints[depth - 1]))
@@ -33,41 +22,46 @@ depth_of(const kiln_sql *sql, const char *text)
 }
 
 static bool
-keeps_names(const kiln_sql *sql, bool is_outermost)
+keeps_names(const kiln_sql_statement *statement)
 {
-    return is_outermost || sql->savepoint_count > 0 || sql_is_external(sql);
+    const kiln_sql *sql = statement->sql;
+
+    return statement->is_outermost || sql->savepoint_count > 0 || sql_is_external(sql);
 }
 
 kiln_status
-sql_savepoint_prepare(kiln_sql *sql, const char *text, bool is_outermost, bool *commits_out)
+sql_savepoint_prepare(kiln_sql_statement *statement, bool *commits_out)
 {
-    const struct sql_token verb = sql_token_at(text);
+    const struct sql_head *head = &statement->head;
+    kiln_sql *sql = statement->sql;
 
-    if (is_outermost)
+    statement->is_outermost = sqlite3_get_autocommit(sql->sqlite) != 0;
+    if (statement->is_outermost)
         sql->savepoint_count = 0;
     *commits_out =
-        !sql_is_external(sql) && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
-    if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql, is_outermost))
+        !sql_is_external(sql) && head->verb == HEAD_RELEASE && depth_of(sql, head->name) == 1;
+    if (head->verb != HEAD_SAVEPOINT || !keeps_names(statement))
         return KILN_OK;
     return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,
                     &sql->savepoint_capacity);
 }
 
 void
-sql_savepoint_note(kiln_sql *sql, const char *text, bool is_outermost)
+sql_savepoint_note(const kiln_sql_statement *statement)
 {
-    const struct sql_token verb = sql_token_at(text);
+    const struct sql_head *head = &statement->head;
+    kiln_sql *sql = statement->sql;
 
-    if (!sql_token_is(verb, "SAVEPOINT")) {
-        const uint32_t depth = depth_of(sql, text);
+    if (head->verb != HEAD_SAVEPOINT) {
+        const uint32_t depth = depth_of(sql, head->name);
 
         if (depth > 0)
-            sql->savepoint_count = depth - sql_token_is(verb, "RELEASE");
-    } else if (keeps_names(sql, is_outermost)) {
+            sql->savepoint_count = depth - (head->verb == HEAD_RELEASE);
+    } else if (keeps_names(statement)) {
         SQL_ASSERT(sql->savepoint_count < sql->savepoint_capacity);
         char *name = sql->savepoints[sql->savepoint_count++];
 
-        if (!sql_token_name(name_of(text), name)) /* too long: the commit checks the keys */
+        if (!sql_token_name(head->name, name)) /* too long: the commit checks the keys */
             name[0] = '\0';
     }
 }

@@ -280,11 +280,15 @@ kiln_sql_state_is_named(kiln_sql_state *state, const char *text)
 /* ---- statements ------------------------------------------------------------------------------ */
 
 static bool
-may_change_names(struct sql_token verb)
+may_change_names(const struct sql_head *head)
 {
-    static const char *const verbs[] = {"ATTACH", "DETACH", "ROLLBACK", NULL};
-
-    return sql_token_defines(verb) || sql_token_among(verb, verbs);
+    switch (head->verb) {
+    case HEAD_ATTACH:
+    case HEAD_DETACH:
+    case HEAD_ROLLBACK:
+    case HEAD_ROLLBACK_TO: return true;
+    default: return sql_head_defines(head);
+    }
 }
 
 static bool
@@ -294,23 +298,22 @@ refreshes(const char *statement)
 }
 
 bool
-sql_state_concerns(const char *statement)
+sql_state_concerns(const struct sql_head *head)
 {
-    const struct sql_token verb = sql_token_at(statement);
-
-    return sql_token_is(verb, "PRAGMA") || may_change_names(verb) || refreshes(statement);
+    return head->verb == HEAD_PRAGMA || may_change_names(head) || refreshes(head->first.text);
 }
 
 kiln_status
-sql_state_note(kiln_sql *sql, const char *statement)
+sql_state_note(kiln_sql *sql, const struct sql_head *head)
 {
+    const char *statement = head->first.text;
     struct sql_setting setting;
 
     if (sql->follows_state || (sql->options.flags & SQL_POOLED) != 0)
         return KILN_OK;
     if (sql_setting_read(statement, &setting))
         return setting_note(sql, &setting);
-    if (may_change_names(sql_token_at(statement))) {
+    if (may_change_names(head)) {
         sql->has_new_names |= sql_has_native_names(sql);
         return KILN_OK;
     }

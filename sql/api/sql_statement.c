@@ -60,32 +60,29 @@ statement_find(kiln_sql *sql, const char *text, size_t size, size_t *used_out, c
 }
 
 static enum kind
-kind_of(const char *text)
+kind_of(const struct sql_head *head)
 {
-    struct sql_token first = sql_token_at(text);
-
-    if (sql_token_defines(first) || sql_is_reindex_or_analyze(text))
-        return DDL;
-    if (sql_token_is(first, "BEGIN"))
-        return sql_has_keyword(text, "IMMEDIATE") || sql_has_keyword(text, "EXCLUSIVE")
-                   ? BEGIN_IMMEDIATE
-                   : BEGIN;
-    if (sql_token_is(first, "COMMIT") || sql_token_is(first, "END") ||
-        (sql_token_is(first, "ROLLBACK") && !sql_has_keyword(text, "TO")))
-        return END;
-    return PLAIN;
+    switch (head->verb) {
+    case HEAD_CREATE:
+    case HEAD_DROP:
+    case HEAD_ALTER:
+    case HEAD_REINDEX:
+    case HEAD_ANALYZE: return DDL;
+    case HEAD_BEGIN: return head->takes_lock ? BEGIN_IMMEDIATE : BEGIN;
+    case HEAD_COMMIT:
+    case HEAD_ROLLBACK: return END;
+    default: return PLAIN;
+    }
 }
 
 /* Only a cluster has concurrent transactions.  Elsewhere, writers that wait have no conflicts. */
 static void
-mode_translate(const kiln_sql *sql, char *text)
+mode_translate(const kiln_sql *sql, const struct sql_head *head, char *text)
 {
-    const struct sql_token verb = sql_token_at(text), mode = sql_token_after(verb);
-
-    if (sql_token_is(verb, "BEGIN") && sql_token_is(mode, "CONCURRENT"))
-        memcpy(text + (mode.text - text),
+    if (head->verb == HEAD_BEGIN && sql_token_is(head->rest, "CONCURRENT"))
+        memcpy(text + (head->rest.text - text),
                (sql->options.flags & KILN_SQL_READONLY) != 0 ? "DEFERRED  " : "IMMEDIATE ",
-               mode.size);
+               head->rest.size);
 }
 
 /* The flat text only adds speed, so any failure leaves the statement as it is. */
@@ -203,6 +200,21 @@ compiled_drop(kiln_sql_statement *statement)
     statement->flat = NULL;
 }
 
+/* SQLite applies some pragmas while it compiles them. */
+static void
+effects_note(kiln_sql *sql, const struct sql_head *head)
+{
+    const bool is_pragma = head->verb == HEAD_PRAGMA;
+
+    /* The rules were compiled without the attached names, or under the previous setting. */
+    if (head->verb == HEAD_ATTACH || (is_pragma && sql_token_names(head->name, "trusted_schema")))
+        sql->stamp_known = false;
+    if (is_pragma && sql_token_names(head->name, "query_only"))
+        sql->seen |= SQL_SEEN_QUERY_ONLY;
+    if (head->verb == HEAD_ATTACH)
+        sql->seen |= SQL_SEEN_ATTACHED;
+}
+
 /* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
 kiln_status
 sql_statement_compile(kiln_sql_statement *statement)
@@ -250,19 +262,11 @@ sql_statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
-    struct sql_token first = sql_token_at(statement->text);
-    statement->is_query = statement->write == NULL && !sql_token_is(first, "PRAGMA") &&
+    statement->is_query = statement->write == NULL && statement->head.verb != HEAD_PRAGMA &&
                           sqlite3_column_count(statement->compiled) > 0;
     statement->generation = sql->generation;
     statement->outgrowths = sql->outgrowths;
-    /* The rules were compiled without the attached names, or under the previous setting. */
-    if (sql_token_is(first, "ATTACH") ||
-        (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "trusted_schema")))
-        sql->stamp_known = false;
-    if (sql_token_is(first, "PRAGMA") && sql_mentions(statement->text, "query_only"))
-        sql->seen |= SQL_SEEN_QUERY_ONLY;
-    if (sql_token_is(first, "ATTACH"))
-        sql->seen |= SQL_SEEN_ATTACHED;
+    effects_note(sql, &statement->head);
     statement->direct = sql_statement_direct_new(statement);
 out:
     sql->naming = outer;
@@ -323,23 +327,26 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
     SQL_TRY(statement_find(sql, text, text_size, &used, &statement->text));
     if (used_out == NULL)
         SQL_TRY(only_statement_check(sql, text + used, text_size - used));
-    if (sql_token_at(statement->text).kind == SQL_END)
+    struct sql_head *head = &statement->head;
+
+    *head = sql_head_of(statement->text);
+    if (head->verb == HEAD_NONE)
         goto out;
     bool sets;
     SQL_TRY(names_check(sql, statement->text));
     SQL_TRY(sql_queries_check(sql, statement->text, false));
-    SQL_TRY(sql_pragma_route(sql, &statement->text, &sets));
-    mode_translate(sql, statement->text);
-    statement->kind = sets ? SETTING : kind_of(statement->text);
-    const struct sql_token verb = sql_token_at(statement->text);
-    statement->names_savepoint = sql_token_is(verb, "SAVEPOINT") || sql_token_is(verb, "RELEASE") ||
-                                 (sql_token_is(verb, "ROLLBACK") && statement->kind != END);
+    mode_translate(sql, head, statement->text);
+    SQL_TRY(sql_pragma_route(sql, head, &statement->text, &sets));
+    if (head->verb == HEAD_BEGIN || head->verb == HEAD_PRAGMA || head->verb == HEAD_ANALYZE)
+        *head = sql_head_of(statement->text); /* which may have changed */
+    statement->kind = sets ? SETTING : kind_of(head);
+    statement->names_savepoint = head->verb >= HEAD_ROLLBACK_TO && head->verb <= HEAD_RELEASE;
     if (statement->kind != DDL && !sets)
         SQL_TRY(sql_statement_compile(statement));
     if (statement->kind == DDL)
         SQL_TRY(names_keep(statement));
     statement->bound = statement->parameter_count == 0;
-    statement->changes_state = sql->state != NULL && sql_state_concerns(statement->text);
+    statement->changes_state = sql->state != NULL && sql_state_concerns(head);
     *statement_out = statement;
     statement = NULL;
 out:
@@ -378,7 +385,7 @@ kiln_sql_writes(const kiln_sql_statement *statement)
 {
     return statement->changes_rows || statement->kind == DDL ||
            statement->kind == BEGIN_IMMEDIATE ||
-           (statement->kind == SETTING && sql_pragma_writes(statement->text));
+           (statement->kind == SETTING && sql_pragma_writes(&statement->head));
 }
 
 uint32_t

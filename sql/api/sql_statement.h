@@ -26,7 +26,8 @@ struct kiln_sql_statement {
     char **names;              /* of the parameters, if `write` has several parts */
     struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
-    char *flat; /* the query without its views (sql_flatten.h), or NULL */
+    struct sql_head head; /* of the text */
+    char *flat;           /* the query without its views (sql_flatten.h), or NULL */
     enum kind kind;
     enum state state;
     bool is_query, changes_rows, bound, keeps_instants;
@@ -51,8 +52,7 @@ struct sql_direct *sql_statement_direct_new(const kiln_sql_statement *statement)
 kiln_status sql_statement_compile(kiln_sql_statement *statement);
 
 /* Before SAVEPOINT, RELEASE or ROLLBACK TO runs, and after it has succeeded. */
-kiln_status sql_savepoint_prepare(kiln_sql *sql, const char *text, bool is_outermost,
-                                  bool *commits_out);
-void sql_savepoint_note(kiln_sql *sql, const char *text, bool is_outermost);
+kiln_status sql_savepoint_prepare(kiln_sql_statement *statement, bool *commits_out);
+void sql_savepoint_note(const kiln_sql_statement *statement);
 
 #endif

@@ -195,12 +195,9 @@ run_begin(kiln_sql_statement *statement)
     }
     if (statement->is_query && is_outdated(statement))
         SQL_TRY(query_renew(statement));
-    bool commits =
-        statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");
-    if (statement->names_savepoint) {
-        statement->is_outermost = sqlite3_get_autocommit(sql->sqlite) != 0;
-        SQL_TRY(sql_savepoint_prepare(sql, statement->text, statement->is_outermost, &commits));
-    }
+    bool commits = statement->head.verb == HEAD_COMMIT;
+    if (statement->names_savepoint)
+        SQL_TRY(sql_savepoint_prepare(statement, &commits));
     if (commits)
         rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
 out:
@@ -223,9 +220,9 @@ ddl_step(kiln_sql_statement *statement)
     if (untrusted)
         kiln_interrupt_set(ddl_interrupted, sql);
     kiln_status rc =
-        sql_is_reindex_or_analyze(statement->text)
-            ? sql_reindex_or_analyze(sql, statement->text)
-            : sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count);
+        sql_head_defines(&statement->head)
+            ? sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count)
+            : sql_reindex_or_analyze(sql, &statement->head);
     if (untrusted)
         kiln_interrupt_set(NULL, NULL);
     if (rc == KILN_CANCELED && sql_poll(sql, 0, 0) == KILN_TIMEOUT)
@@ -268,7 +265,7 @@ run_end(kiln_sql_statement *statement, int code, bool was_joined)
     if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql_is_joined(sql))
         (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
     if (rc == KILN_OK && statement->names_savepoint)
-        sql_savepoint_note(sql, statement->text, statement->is_outermost);
+        sql_savepoint_note(statement);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */
@@ -380,7 +377,7 @@ row_step(kiln_sql_statement *statement)
     if (statement->kind == DDL) {
         rc = ddl_step(statement);
     } else if (statement->kind == SETTING) {
-        rc = sql_pragma_set(sql, statement->text);
+        rc = sql_pragma_set(sql, &statement->head);
     } else if (statement->write != NULL) {
         rc = write_run(statement);
         code = rc == KILN_OK && returned_next(statement) ? SQLITE_ROW : SQLITE_DONE;
@@ -395,7 +392,7 @@ row_step(kiln_sql_statement *statement)
     if (first && rc == KILN_OK)
         direct_renew(statement);
     if (first && rc == KILN_OK && statement->changes_state)
-        rc = sql_state_note(sql, statement->text);
+        rc = sql_state_note(sql, &statement->head);
     if (code == SQLITE_ROW && rc == KILN_OK)
         return KILN_OK;
 out:

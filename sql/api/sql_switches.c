@@ -29,25 +29,15 @@ bool
 sql_setting_read(const char *text, struct sql_setting *setting_out)
 {
     static const char *const plain[] = {"0", "1", "off", "on", "no", "yes", "false", "true", NULL};
-    struct sql_token at = sql_token_at(text);
+    const struct sql_head head = sql_head_of(text);
     char word[SQL_NAME_BYTES];
-    struct sql_span value;
 
-    while (sql_token_is(at, ";"))
-        at = sql_token_after(at);
-    if (!sql_token_is(at, "PRAGMA"))
+    if (!head.has_value || !sql_token_name(head.name, setting_out->name) ||
+        is_about_database(setting_out->name))
         return false;
-    at = sql_token_after(at);
-    if (sql_token_is(sql_token_after(at), "."))
-        at = sql_token_after(sql_token_after(at));
-    if (!sql_token_name(at, setting_out->name) || is_about_database(setting_out->name))
-        return false;
-    at = sql_token_after(at);
-    if (!sql_token_is(at, "=") && !sql_token_is(at, "("))
-        return false;
-    (void)sql_pragma_value_read(at, word, &value);
-    setting_out->value = value.text;
-    setting_out->value_size = (size_t)(value.end - value.text);
+    sql_pragma_value(&head, word);
+    setting_out->value = head.sign.size > 0 ? head.sign.text : head.value.text;
+    setting_out->value_size = (size_t)(head.value.text + head.value.size - setting_out->value);
     setting_out->is_on = sql_pragma_is_on(word);
     setting_out->is_plain = sql_is_among(word, plain);
     return true;

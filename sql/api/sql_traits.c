@@ -8,81 +8,43 @@
 #include "sql/sql_switches.h"
 
 const char *const sql_counters[] = {"changes", "total_changes", "last_insert_rowid", NULL};
-static const char *const inserts[] = {"INSERT", "REPLACE", NULL};
 static const char *const temporary[] = {"TEMP", "TEMPORARY", NULL};
-
-static struct sql_token
-first_token(const char *text)
-{
-    struct sql_token first = sql_token_at(text);
-
-    while (sql_token_is(first, ";"))
-        first = sql_token_after(first);
-    return first;
-}
 
 /* ---- the verb of a statement ----------------------------------------------------------------- */
 
-/* CREATE TEMP, or CREATE [UNIQUE | VIRTUAL] kind [IF NOT EXISTS] temp.name. */
+/* A trigger on a temporary table is temporary too. */
 static bool
-creates_temporary(struct sql_token create)
+creates_temporary(const struct sql_head *head)
 {
-    enum { WORDS_MAX = 6 }; /* after CREATE, up to the schema */
-    struct sql_token at = sql_token_after(create);
+    const struct sql_token schema = head->schema.size > 0 ? head->schema : head->table_schema;
 
-    if (sql_token_among(at, temporary))
-        return true;
-    for (int i = 0; i < WORDS_MAX && (at.kind == SQL_WORD || at.kind == SQL_QUOTED); i++) {
-        const struct sql_token next = sql_token_after(at);
-
-        if (sql_token_is(next, "."))
-            return sql_token_names(at, "temp");
-        at = next;
-    }
-    return false;
-}
-
-static kiln_sql_verb
-verb_of_word(struct sql_token word)
-{
-    static const struct {
-        const char *word;
-        kiln_sql_verb verb;
-    } verbs[] = {{"SELECT", KILN_VERB_QUERY},    {"INSERT", KILN_VERB_CHANGE},
-                 {"UPDATE", KILN_VERB_CHANGE},   {"DELETE", KILN_VERB_CHANGE},
-                 {"REPLACE", KILN_VERB_CHANGE},  {"VALUES", KILN_VERB_QUERY},
-                 {"BEGIN", KILN_VERB_CONTROL},   {"COMMIT", KILN_VERB_CONTROL},
-                 {"END", KILN_VERB_CONTROL},     {"ROLLBACK", KILN_VERB_CONTROL},
-                 {"RELEASE", KILN_VERB_CONTROL}, {"SAVEPOINT", KILN_VERB_SAVEPOINT},
-                 {"CREATE", KILN_VERB_DEFINE},   {"DROP", KILN_VERB_DEFINE},
-                 {"ALTER", KILN_VERB_DEFINE},    {"PRAGMA", KILN_VERB_PRAGMA},
-                 {"ATTACH", KILN_VERB_ATTACH},   {"DETACH", KILN_VERB_DETACH},
-                 {"VACUUM", KILN_VERB_VACUUM}};
-
-    for (size_t i = 0; i < sizeof(verbs) / sizeof(*verbs); i++)
-        if (sql_token_is(word, verbs[i].word))
-            return verbs[i].verb;
-    return KILN_VERB_OTHER;
+    return head->is_temporary || sql_token_names(schema, "temp");
 }
 
 kiln_sql_verb
 kiln_sql_verb_of(const char *text)
 {
-    static const char *const locks[] = {"IMMEDIATE", "EXCLUSIVE", NULL};
-    const struct sql_token first = first_token(text);
+    const struct sql_head head = sql_head_of(text);
 
-    if (sql_token_is(first, "WITH")) {
-        switch (verb_of_word(sql_token_verb(first.text))) {
-        case KILN_VERB_QUERY: return KILN_VERB_QUERY;
-        case KILN_VERB_CHANGE: return KILN_VERB_WITH_CHANGE;
-        default: return KILN_VERB_OTHER;
-        }
+    if (sql_head_writes(&head))
+        return sql_token_is(head.first, "WITH") ? KILN_VERB_WITH_CHANGE : KILN_VERB_CHANGE;
+    switch (head.verb) {
+    case HEAD_QUERY: return KILN_VERB_QUERY;
+    case HEAD_CREATE: return creates_temporary(&head) ? KILN_VERB_CREATE_TEMP : KILN_VERB_DEFINE;
+    case HEAD_DROP:
+    case HEAD_ALTER: return KILN_VERB_DEFINE;
+    case HEAD_BEGIN: return head.takes_lock ? KILN_VERB_LOCK : KILN_VERB_CONTROL;
+    case HEAD_COMMIT:
+    case HEAD_ROLLBACK:
+    case HEAD_ROLLBACK_TO:
+    case HEAD_RELEASE: return KILN_VERB_CONTROL;
+    case HEAD_SAVEPOINT: return KILN_VERB_SAVEPOINT;
+    case HEAD_PRAGMA: return KILN_VERB_PRAGMA;
+    case HEAD_ATTACH: return KILN_VERB_ATTACH;
+    case HEAD_DETACH: return KILN_VERB_DETACH;
+    case HEAD_VACUUM: return KILN_VERB_VACUUM;
+    default: return KILN_VERB_OTHER;
     }
-    if (sql_token_is(first, "BEGIN") && sql_token_among(sql_token_after(first), locks))
-        return KILN_VERB_LOCK;
-    if (sql_token_is(first, "CREATE") && creates_temporary(first))
-        return KILN_VERB_CREATE_TEMP;
-    return verb_of_word(first);
 }
 
 /* ---- the traits of a text -------------------------------------------------------------------- */
@@ -146,19 +108,8 @@ has_private(const char *text)
     return false;
 }
 
-/* CREATE [UNIQUE] kind IF, or DROP kind IF. */
 static bool
-is_conditional(struct sql_token verb)
-{
-    struct sql_token kind = sql_token_after(verb);
-
-    if (sql_token_is(kind, "UNIQUE"))
-        kind = sql_token_after(kind);
-    return sql_token_defines(verb) && sql_token_is(sql_token_after(kind), "IF");
-}
-
-static bool
-pragma_returns_rows(const char *text)
+pragma_returns_rows(const struct sql_head *head)
 {
     /* These return their value also when they set it. */
     static const char *const reporting[] = {"analysis_limit",
@@ -176,64 +127,58 @@ pragma_returns_rows(const char *text)
                                             NULL};
     struct sql_setting setting;
 
-    if (sql_setting_read(text, &setting))
+    if (sql_setting_read(head->first.text, &setting))
         return sql_is_among(setting.name, reporting);
-    return !sql_pragma_writes(text);
+    return !sql_pragma_writes(head);
 }
 
 /* The traits that only a text of one statement has. */
 static uint32_t
-single_traits(struct sql_token first)
+single_traits(const struct sql_head *head)
 {
-    bool returns_rows = sql_token_is(first, "EXPLAIN");
+    const char *text = head->first.text;
+    bool returns_rows = head->verb == HEAD_QUERY || head->verb == HEAD_EXPLAIN;
     uint32_t traits = KILN_SQL_IS_SINGLE;
 
-    switch (kiln_sql_verb_of(first.text)) {
-    case KILN_VERB_QUERY:
+    if (head->verb == HEAD_QUERY || sql_head_writes(head))
         traits |= KILN_SQL_IS_SIMPLE;
-        returns_rows = true;
-        break;
-    case KILN_VERB_CHANGE:
-    case KILN_VERB_WITH_CHANGE:
-        traits |= KILN_SQL_IS_SIMPLE;
-        returns_rows =
-            sql_contains(first.text, "RETURNING") && sql_has_keyword(first.text, "RETURNING");
-        break;
-    case KILN_VERB_PRAGMA: returns_rows = pragma_returns_rows(first.text); break;
-    case KILN_VERB_VACUUM: return sql_vacuum_is(first.text) ? traits | KILN_SQL_IS_VACUUM : traits;
-    default: break;
-    }
+    if (sql_vacuum_is(head))
+        traits |= KILN_SQL_IS_VACUUM;
+    if (sql_head_writes(head))
+        returns_rows = sql_contains(text, "RETURNING") && sql_has_keyword(text, "RETURNING");
+    if (head->verb == HEAD_PRAGMA)
+        returns_rows = pragma_returns_rows(head);
     return returns_rows ? traits | KILN_SQL_RETURNS_ROWS : traits;
 }
 
 uint32_t
 kiln_sql_traits(const char *text)
 {
-    const struct sql_token first = first_token(text);
+    struct sql_head head = {0};
     uint32_t traits = has_private(text) ? KILN_SQL_IS_PRIVATE : 0;
     size_t count = 0, pragma_count = 0, query_count = 0, used;
 
     for (kiln_sql_kind kind; (kind = kiln_sql_classify(text, &used)) != KILN_SQL_EMPTY;
          text += used, count++) {
-        const struct sql_token verb = sql_token_verb(first_token(text).text);
         struct sql_setting setting;
 
+        head = sql_head_of(text);
         traits &= ~(uint32_t)KILN_SQL_ENDS_DEFERRING;
         if (kind == KILN_SQL_WRITES)
             traits |= KILN_SQL_MAY_WRITE;
-        if (sql_token_among(verb, inserts))
+        if (head.verb == HEAD_INSERT)
             traits |= KILN_SQL_MAY_INSERT;
-        if (count == pragma_count && is_conditional(verb) && (traits & KILN_SQL_IS_PRIVATE) == 0)
+        if (count == pragma_count && head.is_conditional && (traits & KILN_SQL_IS_PRIVATE) == 0)
             traits |= KILN_SQL_IS_CONDITIONAL;
-        if (sql_setting_read(text, &setting)) {
+        if (head.has_value && sql_setting_read(text, &setting)) {
             traits |= KILN_SQL_HAS_SETTING;
             if (setting.is_on && sqlite3_stricmp(setting.name, "defer_foreign_keys") == 0)
                 traits |= KILN_SQL_ENDS_DEFERRING;
         }
-        pragma_count += sql_token_is(verb, "PRAGMA");
-        query_count += verb_of_word(verb) == KILN_VERB_QUERY;
+        pragma_count += head.verb == HEAD_PRAGMA;
+        query_count += head.verb == HEAD_QUERY;
     }
     if (query_count == count)
         traits |= KILN_SQL_ONLY_QUERIES;
-    return count == 1 ? traits | single_traits(first) : traits;
+    return count == 1 ? traits | single_traits(&head) : traits;
 }

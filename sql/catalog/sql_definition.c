@@ -480,17 +480,17 @@ constraints_read(struct reader *reader, const struct sql_node *item)
 static bool
 creates(const struct sql_tree *tree, enum sql_ddl_object object)
 {
-    const struct sql_ddl_head *head = &tree->head;
+    const struct sql_head *head = &tree->head;
 
     if (!tree->is_whole || tree->root->count != 1 || head->is_temporary)
         return false;
-    return head->verb == SQL_CREATE && head->object == object;
+    return head->verb == HEAD_CREATE && head->object == object;
 }
 
 static void
 table_read(struct reader *reader)
 {
-    const struct sql_ddl_head *head = &reader->tree->head;
+    const struct sql_head *head = &reader->tree->head;
     const struct sql_node *statement = reader->tree->root->first;
     struct sql_definition *table = reader->table;
 
@@ -606,8 +606,7 @@ sql_definition_free(struct sql_definition *definition)
 
 /* SQLite would refuse the statement only for a reason that a shadow must report. */
 static bool
-index_head_is_doubtful(const struct sql_table *table, const struct sql_ddl_head *head,
-                       const char *name)
+index_head_is_doubtful(const struct sql_table *table, const struct sql_head *head, const char *name)
 {
     if (head->schema.size > 0 || head->table_schema.size > 0)
         return true;
@@ -620,7 +619,7 @@ index_head_is_doubtful(const struct sql_table *table, const struct sql_ddl_head 
 static struct sql_key *
 index_read(struct reader *reader, const struct sql_table *table)
 {
-    const struct sql_ddl_head *head = &reader->tree->head;
+    const struct sql_head *head = &reader->tree->head;
     const struct sql_node *statement = reader->tree->root->first;
 
     reader->is_senseless =

@@ -3,6 +3,7 @@
 #include "sql/catalog/sql_named.h"
 
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_tree.h"
 
 /* ---- names as fields ------------------------------------------------------------------------- */
 
@@ -185,16 +186,13 @@ is_listing(struct sql_token token)
 static bool
 is_indirect(kiln_sql *sql, const char *text)
 {
-    static const char *const writers[] = {"INSERT", "UPDATE", "DELETE", "WITH", NULL};
-    const struct sql_token verb = sql_token_at(text);
-    const bool writes = sql_token_among(verb, writers);
+    const struct sql_head head = sql_head_of(text);
 
-    if (sql_token_is(verb, "SAVEPOINT") || sql_token_is(verb, "RELEASE") ||
-        sql_token_is(verb, "ROLLBACK"))
+    if (head.verb >= HEAD_ROLLBACK && head.verb <= HEAD_RELEASE)
         return false;
-    if (writes ? has_triggers(sql) : !sql_token_is(verb, "SELECT"))
+    if (sql_head_writes(&head) ? has_triggers(sql) : head.verb != HEAD_QUERY)
         return true;
-    for (struct sql_token at = verb; at.kind != SQL_END; at = sql_token_after(at))
+    for (struct sql_token at = head.first; at.kind != SQL_END; at = sql_token_after(at))
         if (is_listing(at))
             return true;
     return sql_names_view(sql, text);

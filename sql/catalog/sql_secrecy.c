@@ -47,8 +47,6 @@ sql_attach_key_check(kiln_sql *sql, const char *text)
     struct sql_token at = sql_token_at(text), previous = at;
     bool has_key = false;
 
-    if (!sql_token_is(at, "ATTACH"))
-        return KILN_OK;
     for (; at.kind != SQL_END; previous = at, at = sql_token_skip(at)) {
         struct sql_token value = sql_token_after(at);
         bool is_empty =

@@ -7,6 +7,7 @@
  */
 #include "sql/catalog/sql_catalog.h"
 #include "sql/read/sql_rank.h"
+#include "sql/syntax/sql_tree.h"
 
 enum { PROGRESS_STEPS = 4096 };
 
@@ -76,18 +77,14 @@ sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out)
 
 /* The text may come from a database file, so only definitions are run. */
 static bool
-is_definition(const char *text)
+is_definition(const struct sql_head *head)
 {
-    struct sql_token first = sql_token_at(text), second = sql_token_after(first);
-
-    if (sql_token_is(first, "ALTER") ||
-        (sql_token_is(first, "CREATE") &&
-         (sql_token_is(second, "VIEW") || sql_token_is(second, "TRIGGER"))))
+    if (head->verb != HEAD_CREATE || head->is_temporary || head->object == SQL_DDL_VIRTUAL_TABLE)
+        return head->verb == HEAD_ALTER;
+    if (head->object == SQL_DDL_VIEW || head->object == SQL_DDL_TRIGGER)
         return true;
-    return sql_token_is(first, "CREATE") && !sql_has_keyword(text, "SELECT") &&
-           !sql_has_keyword(text, "VALUES") &&
-           (sql_token_is(second, "TABLE") || sql_token_is(second, "INDEX") ||
-            sql_token_is(second, "UNIQUE"));
+    return !sql_has_keyword(head->first.text, "SELECT") &&
+           !sql_has_keyword(head->first.text, "VALUES");
 }
 
 static void
@@ -146,11 +143,12 @@ collation_check(kiln_sql *sql, sqlite3 *shadow)
 kiln_status
 sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text)
 {
+    const struct sql_head head = sql_head_of(text);
     sqlite3_stmt *statement = NULL;
     int code = sqlite3_prepare_v2(shadow, text, -1, &statement, NULL);
     kiln_status rc;
 
-    if (code == SQLITE_ERROR || (code == SQLITE_OK && sql_token_is(sql_token_at(text), "ALTER"))) {
+    if (code == SQLITE_ERROR || (code == SQLITE_OK && head.verb == HEAD_ALTER)) {
         sqlite3_finalize(statement);
         stubs_add(sql, shadow, text);
         code = sqlite3_prepare_v2(shadow, text, -1, &statement, NULL);
@@ -158,7 +156,7 @@ sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text)
     if (code != SQLITE_OK)
         SQL_TRY(collation_check(sql, shadow));
     SQL_TRY(sql_sqlite(sql, shadow, code));
-    if (!is_definition(text))
+    if (!is_definition(&head))
         SQL_TRY(sql_fail(sql, KILN_INVALID, "a definition cannot contain a query"));
     rc = sql_sqlite(sql, shadow, sqlite3_step(statement));
 out:

@@ -112,18 +112,14 @@ sql_probe_omits(enum sql_probe probe, bool is_exact, bool has_index)
 static int
 probe_run(kiln_sql *sql, sqlite3_stmt *statement, enum sql_probe *probe, bool *found_out)
 {
-    static const char *const verbs[] = {"SELECT", "VALUES", "WITH",   "INSERT", "REPLACE",
-                                        "UPDATE", "DELETE", "CREATE", NULL};
     const char *text = sqlite3_sql(statement);
-    struct sql_token verb = sql_token_at(text != NULL ? text : "");
+    const struct sql_head head = sql_head_of(text != NULL ? text : "");
     int checked = 0, omitted = 0;
 
     *found_out = false;
-    while (sql_token_is(verb, ";"))
-        verb = sql_token_after(verb);
-    if (!sql_token_among(verb, verbs))
+    if (head.verb != HEAD_QUERY && head.verb != HEAD_CREATE && !sql_head_writes(&head))
         return SQLITE_OK;
-    char *explain = sqlite3_mprintf("EXPLAIN %s", verb.text);
+    char *explain = sqlite3_mprintf("EXPLAIN %s", head.first.text);
     if (explain == NULL)
         return SQLITE_NOMEM;
     *probe = SQL_PROBE_CHECKS;

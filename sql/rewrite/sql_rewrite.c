@@ -34,18 +34,19 @@ is_in_other_schema(const struct sql_source *source)
     return source->schema.size > 0 && !sql_token_names(source->schema, "main");
 }
 
+/* Is it a write in the body of a CREATE TRIGGER?  Of the other statements, only that has a name. */
+static bool
+is_step(const struct sql_node *node)
+{
+    return sql_node_writes(node) && node->parent->kind == TREE_OTHER && node->parent->name.size > 0;
+}
+
 /* SQLite refuses a schema before the target of a write in a trigger.  It needs none unless an
  * attached table has the same name. */
 static bool
 must_stay_bare(kiln_sql *sql, const struct sql_source *source)
 {
-    const struct sql_node *top = source->node;
-
-    if (top->parent->kind == TREE_FROM || top->parent->kind == TREE_IN)
-        return false;
-    while (top->parent != NULL)
-        top = top->parent;
-    return sql_token_defines(sql_token_at(top->span.text)) &&
+    return is_step(source->node->parent) &&
            sqlite3_table_column_metadata(sql->sqlite, NULL, source->table->name, NULL, NULL, NULL,
                                          NULL, NULL, NULL) != SQLITE_OK;
 }
@@ -84,8 +85,7 @@ has_bare_column(kiln_sql *sql, const struct sql_node *set)
 static bool
 is_aggregating_step(kiln_sql *sql, const struct sql_node *update)
 {
-    return update->kind == TREE_UPDATE && update->parent->kind == TREE_OTHER &&
-           sql_token_defines(sql_token_at(update->parent->span.text)) &&
+    return update->kind == TREE_UPDATE && is_step(update) &&
            sql_node_child(update, TREE_FROM) != NULL &&
            has_bare_column(sql, sql_node_child(update, TREE_SET));
 }
@@ -188,8 +188,7 @@ hinted_compile(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt 
     sqlite3_stmt *statement = NULL;
     char *hinted = NULL;
 
-    bool replaces = !sql_token_defines(sql_token_at(text)) &&
-                    sql_hints_add(sql, text, is_outermost, &hinted) == KILN_OK && hinted != NULL &&
+    bool replaces = sql_hints_add(sql, text, is_outermost, &hinted) == KILN_OK && hinted != NULL &&
                     text_compile(sql, hinted, &statement) == KILN_OK;
     sqlite3_finalize(replaces ? *statement_inout : statement);
     *statement_inout = replaces ? statement : *statement_inout;
@@ -225,6 +224,7 @@ static kiln_status
 prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **statement_out)
 {
     uint64_t converting_plans = sql->converting_plans, keyed_plans = sql->keyed_plans;
+    const bool defines = sql_token_defines(sql_token_at(text));
     char *first = NULL, *tuned = NULL, *second = NULL;
     kiln_status rc;
 
@@ -239,16 +239,16 @@ prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **state
         SQL_TRY(correct(sql, sql_stars_drop, text, &first));
     text = first != NULL ? first : text;
     SQL_TRY(text_compile(sql, text, statement_out));
-    if (is_short && sql->owns_sqlite && !sql_token_defines(sql_token_at(text)))
+    if (is_short && sql->owns_sqlite && !defines)
         tuned_compile(sql, &text, &tuned, statement_out);
     if (is_short)
         rc = correct(sql, sql_partial_correct, text, &second);
     if (rc == KILN_OK)
         rc = correct(sql, sql_varying_correct, text, &second);
-    if (rc == KILN_OK && (sql->converting_plans != converting_plans || sql_has_origin_note(text) ||
-                          sql_token_defines(sql_token_at(text))))
+    if (rc == KILN_OK &&
+        (sql->converting_plans != converting_plans || sql_has_origin_note(text) || defines))
         rc = correct(sql, sql_comparisons_correct, text, &second);
-    if (rc == KILN_OK && is_short && sql->keyed_plans != keyed_plans &&
+    if (rc == KILN_OK && is_short && !defines && sql->keyed_plans != keyed_plans &&
         hinted_compile(sql, second != NULL ? second : text, is_outermost, statement_out))
         goto out;
     if (rc != KILN_OK || second != NULL) {

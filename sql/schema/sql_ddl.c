@@ -42,11 +42,11 @@ struct ddl {
 };
 
 static enum action
-action_of(const struct sql_ddl_head *head)
+action_of(const struct sql_head *head)
 {
-    const bool creates = head->verb == SQL_CREATE;
+    const bool creates = head->verb == HEAD_CREATE;
 
-    if (head->verb == SQL_ALTER)
+    if (head->verb == HEAD_ALTER)
         return head->object == SQL_DDL_TABLE ? ALTER_TABLE : OTHER;
     switch (head->object) {
     case SQL_DDL_TABLE: return creates ? CREATE_TABLE : DROP_TABLE;
@@ -60,7 +60,7 @@ action_of(const struct sql_ddl_head *head)
 static void
 head_adopt(struct ddl *ddl)
 {
-    const struct sql_ddl_head *head = &ddl->tree->head;
+    const struct sql_head *head = &ddl->tree->head;
 
     ddl->action = action_of(head);
     ddl->type = head->object == SQL_DDL_TRIGGER ? SQL_TRIGGER : SQL_VIEW;
@@ -424,7 +424,7 @@ dictionary_change(const struct ddl *ddl)
     kiln_sql *sql = ddl->sql;
     struct sql_table *table = sql_table_find(sql, ddl->table);
     bool is_view = sql_object_find(sql, SQL_VIEW, ddl->table) != NULL;
-    bool drops = ddl->tree->head.verb == SQL_DROP;
+    bool drops = ddl->tree->head.verb == HEAD_DROP;
 
     bool is_statistics;
     if (drops_statistics(ddl, &is_statistics) != KILN_OK)
@@ -554,7 +554,7 @@ static kiln_status
 done_check(const struct ddl *ddl, bool *done_out)
 {
     kiln_sql *sql = ddl->sql;
-    bool drops = ddl->tree->head.verb == SQL_DROP, exists;
+    bool drops = ddl->tree->head.verb == HEAD_DROP, exists;
     kiln_status rc;
 
     *done_out = false;
@@ -747,7 +747,7 @@ has_syntax_error(const struct sql_tree *tree)
 {
     const bool copies = tree->head.object == SQL_DDL_TABLE && sql_token_is(tree->head.rest, "AS");
 
-    if (tree->head.verb == SQL_DROP || copies)
+    if (tree->head.verb == HEAD_DROP || copies)
         return !tree->is_whole;
     return !tree->head.is_whole;
 }
@@ -764,7 +764,7 @@ sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t c
     if (sql->depth > 0)
         return sql_fail(sql, KILN_INVALID, "the schema cannot be changed during a write");
     SQL_TRY(sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(text), &tree)));
-    SQL_TRY(SQL_CHECK(sql, tree->head.verb != SQL_NO_DDL));
+    SQL_TRY(SQL_CHECK(sql, tree->head.verb != HEAD_NONE));
     if (has_syntax_error(tree))
         SQL_TRY(sql_syntax_fail(sql, tree->stray));
     ddl.tree = tree;

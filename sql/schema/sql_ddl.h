@@ -15,9 +15,7 @@ kiln_status sql_name_check(kiln_sql *sql, const char *name);
 kiln_status sql_ddl(kiln_sql *sql, const char *text, const kiln_datum *arguments, uint32_t count);
 /* `tree` is that of sql_tree_parse_definition for the text. */
 kiln_status sql_alter(struct sql_table *current, const char *text, const struct sql_tree *tree);
-/* Is it a REINDEX, or an ANALYZE?  The second function runs those. */
-bool sql_is_reindex_or_analyze(const char *text);
-kiln_status sql_reindex_or_analyze(kiln_sql *sql, const char *text);
+kiln_status sql_reindex_or_analyze(kiln_sql *sql, const struct sql_head *head);
 
 /* ---- sql_settings.c -------------------------------------------------------------------------- */
 
@@ -35,12 +33,13 @@ kiln_status sql_settings_show(const struct sql_table *table, char **text_inout);
 /* ---- sql_listing.c, sql_pragma.c ------------------------------------------------------------- */
 
 kiln_status sql_listings_register(kiln_sql *sql);
-/* Translates a PRAGMA about kiln's tables.  It may replace *text_inout with a query.
- * *sets_out: sql_pragma_set must run it. */
-kiln_status sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out);
-kiln_status sql_pragma_set(kiln_sql *sql, const char *text);
+/* Translates a PRAGMA about kiln's tables.  It may replace *text_inout with a query, and then
+ * `head` is no longer valid.  *sets_out: sql_pragma_set must run it. */
+kiln_status sql_pragma_route(kiln_sql *sql, const struct sql_head *head, char **text_inout,
+                             bool *sets_out);
+kiln_status sql_pragma_set(kiln_sql *sql, const struct sql_head *head);
 /* Does the statement store a value in the database? */
-bool sql_pragma_writes(const char *text);
+bool sql_pragma_writes(const struct sql_head *head);
 /* Do SQLite's defaults also apply to syncing, sqlite_stat1 and the pragmas about files?  A node's
  * clients must not lower its durability, or check its files. */
 bool sql_has_file_defaults(const kiln_sql *sql);

@@ -333,34 +333,15 @@ struct pragma {
     bool has_value, well_formed;
 };
 
-/* False if the text is no PRAGMA. */
-static bool
-pragma_read(const char *text, struct pragma *pragma)
+static struct pragma
+pragma_of_head(kiln_sql *sql, const struct sql_head *head)
 {
-    struct sql_token at = sql_token_at(text);
+    struct pragma pragma = {.sql = sql, .has_value = head->has_value};
 
-    if (!sql_token_is(at, "PRAGMA"))
-        return false;
-    at = sql_token_after(at);
-    pragma->schema[0] = pragma->value[0] = '\0';
-    if (sql_token_is(sql_token_after(at), ".")) {
-        (void)sql_token_name(at, pragma->schema);
-        at = sql_token_after(sql_token_after(at));
-    }
-    pragma->well_formed = sql_token_name(at, pragma->name);
-    at = sql_token_after(at);
-    bool enclosed = sql_token_is(at, "(");
-    pragma->has_value = enclosed || sql_token_is(at, "=");
-    if (pragma->has_value) {
-        struct sql_span value;
-
-        pragma->well_formed &= sql_pragma_value_read(at, pragma->value, &value);
-        at = sql_token_at(value.end);
-        pragma->well_formed &= !enclosed || sql_token_is(at, ")");
-        at = enclosed ? sql_token_after(at) : at;
-    }
-    pragma->well_formed &= at.kind == SQL_END;
-    return true;
+    (void)sql_token_name(head->schema, pragma.schema);
+    pragma.well_formed = sql_token_name(head->name, pragma.name) && head->is_whole;
+    sql_pragma_value(head, pragma.value);
+    return pragma;
 }
 
 static bool
@@ -389,11 +370,13 @@ is_stored(const struct pragma *pragma)
 }
 
 bool
-sql_pragma_writes(const char *text)
+sql_pragma_writes(const struct sql_head *head)
 {
-    struct pragma pragma;
+    if (head->verb != HEAD_PRAGMA || !head->has_value)
+        return false;
+    const struct pragma pragma = pragma_of_head(NULL, head);
 
-    return pragma_read(text, &pragma) && pragma.has_value && is_stored(&pragma);
+    return is_stored(&pragma);
 }
 
 static const struct sql_listing *
@@ -434,20 +417,19 @@ is_setting(const struct pragma *pragma, const struct sql_listing *listing)
 }
 
 kiln_status
-sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
+sql_pragma_route(kiln_sql *sql, const struct sql_head *head, char **text_inout, bool *sets_out)
 {
-    struct sql_token first = sql_token_at(*text_inout);
-    struct pragma pragma;
-
-    *sets_out = sql_vacuum_is(*text_inout);
-    if (sql_token_is(first, "VACUUM"))
-        return sql_vacuum_check(sql, *text_inout);
-    if (sql_token_is(first, "ANALYZE") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
+    *sets_out = sql_vacuum_is(head);
+    if (head->verb == HEAD_VACUUM)
+        return sql_vacuum_check(sql, head);
+    if (head->verb == HEAD_ANALYZE && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
         sqlite3_free(*text_inout); /* kiln keeps no statistics, and there is no other table */
         return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);
     }
-    if (!pragma_read(*text_inout, &pragma))
-        return sql_attach_key_check(sql, *text_inout);
+    if (head->verb != HEAD_PRAGMA)
+        return head->verb == HEAD_ATTACH ? sql_attach_key_check(sql, *text_inout) : KILN_OK;
+    const struct pragma pragma = pragma_of_head(sql, head);
+
     if (sql_has_file_defaults(sql) && pragma.well_formed && is_about_kiln(&pragma) &&
         sql_file_pragma_query(pragma.name) != NULL) {
         sqlite3_free(*text_inout);
@@ -534,12 +516,13 @@ synchronous_set(kiln_sql *sql, const char *text)
 kiln_status
 sql_references_switch(kiln_sql *sql, const char *statement)
 {
-    struct pragma pragma = {.sql = sql};
+    const struct sql_head head = sql_head_of(statement);
     kiln_status rc;
 
-    if (sqlite3_get_autocommit(sql->sqlite) || !pragma_read(statement, &pragma) ||
-        !pragma.has_value || !is_named(&pragma, "foreign_keys"))
+    if (sqlite3_get_autocommit(sql->sqlite) || !head.has_value ||
+        !sql_token_names(head.name, "foreign_keys"))
         return KILN_OK;
+    const struct pragma pragma = pragma_of_head(sql, &head);
     const bool enforces = sql_pragma_is_on(pragma.value);
 
     SQL_TRY(sql_deferred_check(sql));
@@ -550,14 +533,15 @@ out:
 
 /* SQLite ignores PRAGMA foreign_keys inside BEGIN.  The BEGIN of kiln_sql_use is not the user's. */
 kiln_status
-sql_pragma_set(kiln_sql *sql, const char *text)
+sql_pragma_set(kiln_sql *sql, const struct sql_head *head)
 {
-    struct pragma pragma = {.sql = sql};
+    struct pragma pragma = pragma_of_head(sql, head);
+    const char *text = head->first.text;
     kiln_status rc;
 
-    if (sql_vacuum_is(text))
+    if (head->verb == HEAD_VACUUM)
         return sql_vacuum(sql);
-    if (pragma_read(text, &pragma) && is_stored(&pragma))
+    if (is_stored(&pragma))
         return sql_atomically(sql, number_store, &pragma);
     if (is_dialect(&pragma))
         return dialect_set(&pragma);

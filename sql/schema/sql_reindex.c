@@ -24,14 +24,6 @@ struct request {
     bool has_work;
 };
 
-bool
-sql_is_reindex_or_analyze(const char *text)
-{
-    struct sql_token verb = sql_token_at(text);
-
-    return sql_token_is(verb, "REINDEX") || sql_token_is(verb, "ANALYZE");
-}
-
 static bool
 has_computed_key(const struct sql_table *table)
 {
@@ -159,18 +151,28 @@ is_without_rows(kiln_sql *sql, const char *name)
     return is_known;
 }
 
+/* Has the statement a name that may be one of kiln's? */
+static bool
+name_find(const struct sql_head *head, char name_out[SQL_NAME_BYTES])
+{
+    const bool may_be_main = head->schema.size == 0 || sql_token_names(head->schema, "main");
+
+    return head->is_whole && may_be_main && sql_token_name(head->name, name_out);
+}
+
 /* SQLite must not analyze its own main database: its sqlite_stat1 there would hide kiln's. */
 static kiln_status
-analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
+analyze(kiln_sql *sql, const struct sql_head *head)
 {
+    const bool in_main = head->schema.size > 0;
     struct request request = {.sql = sql};
     struct sql_table *table = NULL;
     char name[SQL_NAME_BYTES];
-    bool is_own = !in_main && at.kind == SQL_END;
+    bool is_own = head->is_whole && head->name.size == 0;
     kiln_status rc =
         is_own && sql_has_seen(sql, SQL_SEEN_ATTACHED) ? attached_analyze(sql) : KILN_OK;
 
-    if (rc == KILN_OK && sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
+    if (rc == KILN_OK && name_find(head, name)) {
         is_own = !in_main && sqlite3_stricmp(name, "main") == 0;
         if (!is_own && (in_main || !sql_schema_has(sql, "temp", name))) {
             SQL_TRY(table_find(sql, name, &table));
@@ -182,7 +184,7 @@ analyze(kiln_sql *sql, const char *text, struct sql_token at, bool in_main)
     SQL_TRY(rc);
     if (!is_own) {
         sql->seen |= SQL_SEEN_STATISTICS;
-        rc = sql_run(sql, sql->sqlite, text);
+        rc = sql_run(sql, sql->sqlite, head->first.text);
     } else if (sql_has_file_defaults(sql)) {
         rc = sql_atomically(sql, statistics_gather, &request);
     }
@@ -191,11 +193,9 @@ out:
 }
 
 kiln_status
-sql_reindex_or_analyze(kiln_sql *sql, const char *text)
+sql_reindex_or_analyze(kiln_sql *sql, const struct sql_head *head)
 {
-    struct sql_token verb = sql_token_at(text), at = sql_token_after(verb);
-    bool all = at.kind == SQL_END;
-    bool in_main = sql_token_names(at, "main") && sql_token_is(sql_token_after(at), ".");
+    const bool all = head->is_whole && head->name.size == 0;
     struct request request = {.sql = sql};
     struct sql_table *table = NULL;
     char name[SQL_NAME_BYTES];
@@ -203,16 +203,15 @@ sql_reindex_or_analyze(kiln_sql *sql, const char *text)
     kiln_status rc;
 
     SQL_TRY(sql_refresh(sql));
-    at = in_main ? sql_token_after(sql_token_after(at)) : at;
-    if (sql_token_is(verb, "ANALYZE"))
-        return analyze(sql, text, at, in_main);
-    if (sql_token_name(at, name) && sql_token_after(at).kind == SQL_END) {
+    if (head->verb == HEAD_ANALYZE)
+        return analyze(sql, head);
+    if (name_find(head, name)) {
         SQL_TRY(table_find(sql, name, &table));
         if (table == NULL)
             SQL_TRY(sql_transform_find(sql, name, &transform));
     }
     if (table == NULL && (sql_has_native_names(sql) || (!all && transform == 0)))
-        SQL_TRY(sql_run(sql, sql->sqlite, text));
+        SQL_TRY(sql_run(sql, sql->sqlite, head->first.text));
     if ((table == NULL && !all) || sql->remote != NULL)
         goto out;
     request.container = table != NULL ? table->container : 0;

@@ -165,7 +165,7 @@ out:
     return rc;
 }
 
-/* SQLite's text has two words before the name.  The views come first. */
+/* The views come first. */
 static kiln_status
 objects_renew(kiln_sql *sql, bool corrects)
 {
@@ -181,8 +181,7 @@ objects_renew(kiln_sql *sql, bool corrects)
     rc = sql_rows_collect(sql, &rows, list);
     for (size_t i = 0; i < rows.count && rc == KILN_OK; i += WIDTH) {
         const kiln_datum *row = rows.values + i;
-        const struct sql_token name =
-            sql_token_after(sql_token_after(sql_token_at(row[TEXT].data)));
+        const struct sql_token name = sql_head_of(row[TEXT].data).name;
         struct object object = {
             .type = row[TYPE].data, .name = row[NAME].data, .stored = name.text + name.size};
 

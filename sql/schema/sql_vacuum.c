@@ -4,32 +4,23 @@
 
 #include "sql/sql_assert.h"
 
-/* The token after VACUUM and an optional "main". */
-static struct sql_token
-rest_of(struct sql_token verb)
+static bool
+is_of_main(const struct sql_head *head)
 {
-    const struct sql_token next = sql_token_after(verb);
-
-    return sql_token_names(next, "main") ? sql_token_after(next) : next;
+    return head->schema.size == 0 || sql_token_names(head->schema, "main");
 }
 
 bool
-sql_vacuum_is(const char *text)
+sql_vacuum_is(const struct sql_head *head)
 {
-    const struct sql_token verb = sql_token_at(text);
-
-    if (!sql_token_is(verb, "VACUUM"))
-        return false;
-    return rest_of(verb).kind == SQL_END || sql_token_is(rest_of(verb), ";");
+    return head->verb == HEAD_VACUUM && head->is_whole && is_of_main(head);
 }
 
 kiln_status
-sql_vacuum_check(kiln_sql *sql, const char *text)
+sql_vacuum_check(kiln_sql *sql, const struct sql_head *head)
 {
-    const struct sql_token verb = sql_token_at(text);
-
-    SQL_REQUIRE(sql, sql_token_is(verb, "VACUUM"));
-    if (sql_token_is(rest_of(verb), "INTO")) /* it would copy SQLite's own, empty database */
+    SQL_REQUIRE(sql, head->verb == HEAD_VACUUM);
+    if (is_of_main(head) && sql_token_is(head->rest, "INTO")) /* SQLite's own database is empty */
         return sql_fail(sql, KILN_INVALID, "VACUUM INTO is not allowed; use kiln backup or copy");
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 || sql->remote != NULL ||
         sql->partition != NULL)

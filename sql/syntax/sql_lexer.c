@@ -2,7 +2,7 @@
 /*
  * sql/syntax/sql_lexer.c -- splits SQL into words, quoted texts and other characters.
  *
- * It serves the parser, and to route a statement by its first words.  It validates nothing.
+ * It serves the parser, and the searches of a text for a word.  It validates nothing.
  */
 #include "sql/base/sql_errors.h"
 

@@ -68,9 +68,8 @@ sql_parser_advance(struct sql_parser *parser)
     } else if ((at->text[0] | 0x20) == 'x' && at->text[1] == '\'') {
         const char *quote = strchr(at->text + 2, '\'');
 
-        *at =
-            (struct sql_token){SQL_OTHER, at->text,
-                               (size_t)((quote != NULL ? quote + 1 : parser->text_end) - at->text)};
+        at->kind = SQL_OTHER;
+        at->size = quote != NULL ? (size_t)(quote + 1 - at->text) : strlen(at->text);
         parser->constant = TREE_BLOB;
     } else if (sql_parameter_extend(at)) {
         parser->constant = TREE_PARAMETER;

@@ -103,7 +103,13 @@ void sql_parse_script(struct sql_parser *parser, struct sql_node *script);
 
 /* The name of a type with its size, as one token.  It may be empty. */
 struct sql_token sql_parse_type(struct sql_parser *parser);
-/* The current token is CREATE, DROP or ALTER.  False if it has left the rest unread. */
+/* [schema.]name.  *schema_out stays as it is if there is none. */
+void sql_parse_qualified(struct sql_parser *parser, struct sql_token *schema_out,
+                         struct sql_token *name_out);
+/* The current token is CREATE, DROP or ALTER.  Only with reads_definitions is `statement` used. */
+void sql_parse_definition_head(struct sql_parser *parser, struct sql_node *statement,
+                               struct sql_head *head);
+/* The same with all that follows.  False if it has left the rest unread. */
 bool sql_parse_definition(struct sql_parser *parser, struct sql_node *statement);
 
 #endif

@@ -235,7 +235,7 @@ item_read(struct sql_parser *parser)
 }
 
 static void
-table_fill(struct sql_parser *parser, struct sql_node *table, struct sql_ddl_head *head)
+table_fill(struct sql_parser *parser, struct sql_node *table, struct sql_head *head)
 {
     sql_parser_expect(parser, "(");
     do
@@ -279,8 +279,9 @@ alteration_fill(struct sql_parser *parser, struct sql_node *alteration)
 
 /* ---- heads and triggers ---------------------------------------------------------------------- */
 
-static void
-qualified_read(struct sql_parser *parser, struct sql_token *schema_out, struct sql_token *name_out)
+void
+sql_parse_qualified(struct sql_parser *parser, struct sql_token *schema_out,
+                    struct sql_token *name_out)
 {
     *name_out = sql_parser_name(parser);
     if (sql_parser_take(parser, ".")) {
@@ -307,7 +308,7 @@ object_read(struct sql_parser *parser)
 }
 
 static void
-event_read(struct sql_parser *parser, struct sql_node *trigger, struct sql_ddl_head *head)
+event_read(struct sql_parser *parser, struct sql_node *trigger, struct sql_head *head)
 {
     if (sql_parser_take(parser, "INSTEAD")) {
         sql_parser_expect(parser, "OF");
@@ -325,24 +326,23 @@ event_read(struct sql_parser *parser, struct sql_node *trigger, struct sql_ddl_h
     } else {
         sql_parser_expect(parser, "INSERT");
     }
-    if (sql_parser_take(parser, "OF")) {
-        struct sql_node *names = sql_parse_names(parser, TREE_NAMES);
-
-        if (parser->reads_definitions)
-            sql_parser_add(parser, trigger, names);
-    }
+    if (parser->reads_definitions && sql_parser_take(parser, "OF"))
+        sql_parser_add(parser, trigger, sql_parse_names(parser, TREE_NAMES));
+    for (bool more = sql_parser_take(parser, "OF"); more; more = sql_parser_take(parser, ","))
+        (void)sql_parser_name(parser);
     head->event.end = parser->end;
 }
 
-static void
-head_read(struct sql_parser *parser, struct sql_node *statement, struct sql_ddl_head *head)
+void
+sql_parse_definition_head(struct sql_parser *parser, struct sql_node *statement,
+                          struct sql_head *head)
 {
-    const struct sql_token verb = sql_parser_advance(parser);
-    const bool creates = sql_token_is(verb, "CREATE");
+    head->first = sql_parser_advance(parser);
+    const bool creates = sql_token_is(head->first, "CREATE");
 
-    head->verb = sql_token_is(verb, "DROP") ? SQL_DROP : SQL_ALTER;
+    head->verb = sql_token_is(head->first, "DROP") ? HEAD_DROP : HEAD_ALTER;
     if (creates) {
-        head->verb = SQL_CREATE;
+        head->verb = HEAD_CREATE;
         head->is_temporary =
             sql_parser_take(parser, "TEMP") || sql_parser_take(parser, "TEMPORARY");
         head->is_unique = sql_parser_take(parser, "UNIQUE");
@@ -353,14 +353,14 @@ head_read(struct sql_parser *parser, struct sql_node *statement, struct sql_ddl_
         sql_parser_expect(parser, "NOT");
     if (head->is_conditional)
         sql_parser_expect(parser, "EXISTS");
-    qualified_read(parser, &head->schema, &head->name);
+    sql_parse_qualified(parser, &head->schema, &head->name);
     head->rest = parser->at;
     head->table = head->name;
     if (creates && head->object == SQL_DDL_TRIGGER)
         event_read(parser, statement, head);
     if (creates && (head->object == SQL_DDL_TRIGGER || head->object == SQL_DDL_INDEX)) {
         sql_parser_expect(parser, "ON");
-        qualified_read(parser, &head->table_schema, &head->table);
+        sql_parse_qualified(parser, &head->table_schema, &head->table);
     }
     head->is_whole = parser->tree->is_whole;
 }
@@ -388,11 +388,11 @@ bool
 sql_parse_definition(struct sql_parser *parser, struct sql_node *statement)
 {
     const struct sql_token none = sql_token_at(parser->text_end);
-    struct sql_ddl_head head = {.schema = none, .table_schema = none};
+    struct sql_head head = {.schema = none, .table_schema = none};
     bool is_read = true;
 
-    head_read(parser, statement, &head);
-    const bool creates = head.verb == SQL_CREATE;
+    sql_parse_definition_head(parser, statement, &head);
+    const bool creates = head.verb == HEAD_CREATE;
 
     if (creates && head.object == SQL_DDL_VIEW && sql_parser_take(parser, "(")) {
         struct sql_node *names = sql_parse_names(parser, TREE_NAMES);
@@ -411,7 +411,7 @@ sql_parse_definition(struct sql_parser *parser, struct sql_node *statement)
         table_fill(parser, statement, &head);
     else if (creates && head.object == SQL_DDL_INDEX)
         index_fill(parser, statement);
-    else if (head.verb == SQL_ALTER)
+    else if (head.verb == HEAD_ALTER)
         is_read = alteration_fill(parser, statement);
     if (parser->tree->root->count == 0)
         parser->tree->head = head;

@@ -4,38 +4,14 @@
 
 #include <stdlib.h>
 
-/* The lexer ends a word at a point, and at the sign of an exponent. */
-static const char *
-number_end(const char *at)
+void
+sql_pragma_value(const struct sql_head *head, char value_out[SQL_NAME_BYTES])
 {
-    while (sql_is_word_byte(*at) || *at == '.') {
-        const bool is_exponent = (*at | 0x20) == 'e';
-
-        at++;
-        if (is_exponent && (*at == '+' || *at == '-'))
-            at++;
-    }
-    return at;
-}
-
-bool
-sql_pragma_value_read(struct sql_token opening, char value_out[SQL_NAME_BYTES],
-                      struct sql_span *span_out)
-{
-    const bool is_doubled = strncmp(opening.text, "==", 2) == 0;
-    const struct sql_token sign = sql_token_at(opening.text + 1 + is_doubled);
-    const bool is_negative = sql_token_is(sign, "-");
-    struct sql_token value = is_negative || sql_token_is(sign, "+") ? sql_token_after(sign) : sign;
     char word[SQL_NAME_BYTES];
 
-    if (sql_is_digit(value.text[value.text[0] == '.']))
-        value =
-            (struct sql_token){SQL_WORD, value.text, (size_t)(number_end(value.text) - value.text)};
-    const bool has_value = sql_token_name(value, word);
-
-    sqlite3_snprintf(SQL_NAME_BYTES, value_out, "%s%s", is_negative ? "-" : "", word);
-    *span_out = (struct sql_span){sign.text, value.text + value.size};
-    return has_value;
+    (void)sql_token_name(head->value, word);
+    sqlite3_snprintf(SQL_NAME_BYTES, value_out, "%s%s", sql_token_is(head->sign, "-") ? "-" : "",
+                     word);
 }
 
 int32_t

@@ -3,12 +3,10 @@
 #ifndef SQL_PRAGMA_VALUE_H
 #define SQL_PRAGMA_VALUE_H
 
-#include "sql/sql_common.h"
+#include "sql/syntax/sql_tree.h"
 
-/* Read the value that follows `opening`, which is "=" or "(".  `value_out` gets it without quotes or
- * a plus sign, and `span_out` as it is written.  False if no number, name or text follows. */
-bool sql_pragma_value_read(struct sql_token opening, char value_out[SQL_NAME_BYTES],
-                           struct sql_span *span_out);
+/* The value without quotes or a plus sign.  It is empty if the PRAGMA has none. */
+void sql_pragma_value(const struct sql_head *head, char value_out[SQL_NAME_BYTES]);
 /* The decimal or hexadecimal integer that begins a value.  0 if it has none that fits. */
 int32_t sql_pragma_integer(const char *value);
 /* ON, YES, TRUE, or an unsigned number whose lowest byte is not 0. */

@@ -80,7 +80,7 @@ enum sql_kind {
     TREE_ASSIGNMENT, /* NAME or NAMES, and a value */
     TREE_ITEM,       /* CONSTRAINT...; a column has a name, and its type as the qualifier */
     TREE_CONSTRAINT, /* [ORDER of its columns, or its expression]; see enum sql_constraint */
-    TREE_OTHER,      /* another statement, with the children that struct sql_ddl_head lists */
+    TREE_OTHER,      /* another statement, with the children that struct sql_head lists */
     TREE_SCRIPT,     /* statements */
     TREE_KINDS
 };
@@ -133,8 +133,20 @@ struct sql_node {
     struct sql_node *parent, *first, *last, *next;
 };
 
+/* WITH does not count as a verb.  REPLACE is an INSERT, VALUES a QUERY, and END a COMMIT.  Callers
+ * test for ranges of writes, of definitions, and of ROLLBACK to RELEASE. */
+/* clang-format off */
+enum sql_head_verb {
+    HEAD_NONE, HEAD_OTHER, HEAD_EXPLAIN, HEAD_QUERY, HEAD_INSERT, HEAD_UPDATE, HEAD_DELETE,
+    HEAD_CREATE, HEAD_DROP, HEAD_ALTER, HEAD_REINDEX, HEAD_ANALYZE,
+    HEAD_BEGIN, HEAD_COMMIT, HEAD_ROLLBACK, HEAD_ROLLBACK_TO, HEAD_SAVEPOINT, HEAD_RELEASE,
+    HEAD_PRAGMA, HEAD_ATTACH, HEAD_DETACH, HEAD_VACUUM
+};
+/* clang-format on */
+
 /*
- * The beginning of a CREATE, DROP or ALTER.  The children of its node are:
+ * The *head* of a statement is its verb, with the options and the name that follow that.  The name
+ * is that of an object, a savepoint or a pragma.  The node of a definition has these children:
  *   CREATE TABLE    ITEM..., or a QUERY
  *   CREATE INDEX    ORDER [WHERE]
  *   CREATE VIEW     [NAMES] QUERY
@@ -142,8 +154,9 @@ struct sql_node {
  *   ALTER TABLE     the ITEM that it adds, or the constraint that it drops
  * Only sql_tree_parse_definition gives the ITEMs, those of an index, and the NAMES after OF.
  */
-struct sql_ddl_head {
-    enum sql_ddl_verb { SQL_NO_DDL, SQL_CREATE, SQL_DROP, SQL_ALTER } verb;
+struct sql_head {
+    enum sql_head_verb verb;
+    struct sql_token first;
     enum sql_ddl_object {
         SQL_DDL_TABLE,
         SQL_DDL_VIRTUAL_TABLE,
@@ -151,10 +164,13 @@ struct sql_ddl_head {
         SQL_DDL_VIEW,
         SQL_DDL_TRIGGER
     } object;
-    bool is_whole;
+    bool is_whole; /* a PRAGMA, VACUUM, REINDEX or ANALYZE must also end after it */
     bool is_temporary, is_unique, is_conditional;
+    bool takes_lock;                      /* BEGIN IMMEDIATE or EXCLUSIVE */
+    bool has_value;                       /* a PRAGMA has "=" or "(" */
+    struct sql_token sign, value;         /* after that; the size of the sign may be 0 */
     struct sql_token schema, name;        /* size 0: absent */
-    struct sql_token rest;                /* the token after the name */
+    struct sql_token rest;                /* the token after the name, or else after the verb */
     struct sql_token table_schema, table; /* after ON; without that, the table is the name */
     bool is_strict, without_rowid;
     enum sql_timing timing; /* of a trigger, as the next two */
@@ -164,7 +180,7 @@ struct sql_ddl_head {
 
 struct sql_tree {
     struct sql_node *root;
-    struct sql_ddl_head head; /* of the first statement */
+    struct sql_head head; /* of the first statement, if that is a definition */
     bool is_whole;
     struct sql_token stray; /* the first token outside the grammar, if it is not whole */
     uint8_t joins;          /* the bits of all sources */
@@ -179,7 +195,9 @@ kiln_status sql_tree_parse(struct sql_span text, struct sql_tree **tree_out);
 kiln_status sql_tree_parse_definition(struct sql_span text, struct sql_tree **tree_out);
 /* The same for an expression, which is the only child of the root. */
 kiln_status sql_tree_parse_value(struct sql_span text, struct sql_tree **tree_out);
-/* Gives the session the message for a result of those. */
+/* The head of the first statement that is not empty.  It cannot fail, and points into the text. */
+struct sql_head sql_head_of(const char *text);
+/* Gives the session the message for the result of a parse. */
 kiln_status sql_tree_status(kiln_sql *sql, kiln_status status);
 /* Returns KILN_INVALID, with SQLite's words for a token outside the grammar. */
 kiln_status sql_syntax_fail(kiln_sql *sql, struct sql_token at);
@@ -204,6 +222,18 @@ sql_span_in(const char *text, const struct sql_tree *tree, const struct sql_node
 {
     return (struct sql_span){text + (node->span.text - tree->text),
                              text + (node->span.end - tree->text)};
+}
+
+static inline bool
+sql_head_writes(const struct sql_head *head)
+{
+    return head->verb >= HEAD_INSERT && head->verb <= HEAD_DELETE;
+}
+
+static inline bool
+sql_head_defines(const struct sql_head *head)
+{
+    return head->verb >= HEAD_CREATE && head->verb <= HEAD_ALTER;
 }
 
 static inline bool

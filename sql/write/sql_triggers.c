@@ -36,9 +36,9 @@ struct sql_program {
 static bool
 is_trigger(const struct sql_tree *tree)
 {
-    const struct sql_ddl_head *head = &tree->head;
+    const struct sql_head *head = &tree->head;
 
-    return tree->is_whole && head->verb == SQL_CREATE && head->object == SQL_DDL_TRIGGER;
+    return tree->is_whole && head->verb == HEAD_CREATE && head->object == SQL_DDL_TRIGGER;
 }
 
 kiln_status
