@@ -308,7 +308,6 @@ kiln_status sql_row_nulls_check(struct sql_row *row);
 kiln_status sql_row_checks_apply(struct sql_row *row);
 /* Applies only the CHECK constraints that name this column. */
 kiln_status sql_row_column_check(struct sql_row *row, const struct sql_column *column);
-bool sql_check_names(const struct sql_check *check, const char *name);
 kiln_status sql_row_parent_check(const struct sql_row *row, struct sql_reference *reference);
 /* Applies a conflict action to the violation in the session.  The row may be skipped. */
 kiln_status sql_row_violates(struct sql_row *row, int action);

@@ -304,42 +304,39 @@ view_list(void *context, const struct sql_object *object)
 }
 
 static bool
-is_unknown_call(kiln_sql *sql, struct sql_token at, const char *name)
+is_unknown_function(kiln_sql *sql, const char *name)
 {
     char query[3 * SQL_NAME_BYTES];
 
-    if (!sql_token_is(sql_token_after(at), "(") || sqlite3_keyword_check(at.text, (int)at.size))
-        return false;
     sqlite3_snprintf(sizeof(query), query,
                      "SELECT count(*) FROM pragma_function_list WHERE name = lower(%Q)", name);
     return sql_ask(sql, query) <= 0;
 }
 
-/* It includes the views that this one names, up to *views_inout of them.  It errs towards true,
- * because a name before a parenthesis need not be that of a function. */
+/* It includes the views that this one reads, up to *views_inout of them. */
 static bool
 calls_unknown_function(kiln_sql *sql, const struct sql_object *view, uint32_t *views_inout)
 {
+    struct sql_tree *tree = sql_tree_try(NULL, view->text);
     char name[SQL_NAME_BYTES];
+    bool calls = false;
 
-    struct sql_token at = sql_token_at(view->text);
-
-    while (at.kind != SQL_END && !sql_token_is(at, "AS"))
-        at = sql_token_skip(at);
-    for (; at.kind != SQL_END; at = sql_token_after(at)) {
-        if (!sql_token_is_name(at) || !sql_token_name(at, name))
+    if (tree == NULL)
+        return false;
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CALL) | TREE_BIT(TREE_SOURCE)) {
+        if (calls || !sql_token_name(at->name, name))
             continue;
-        if (is_unknown_call(sql, at, name))
-            return true;
         const struct sql_object *inner = sql_object_find(sql, SQL_VIEW, name);
 
-        if (inner == NULL || inner == view || *views_inout == 0)
-            continue;
-        --*views_inout;
-        if (calls_unknown_function(sql, inner, views_inout))
-            return true;
+        if (at->kind == TREE_CALL || sql_node_child(at, TREE_ROW) != NULL) {
+            calls = is_unknown_function(sql, name);
+        } else if (inner != NULL && inner != view && *views_inout > 0) {
+            --*views_inout;
+            calls = calls_unknown_function(sql, inner, views_inout);
+        }
     }
-    return false;
+    sql_tree_release(tree);
+    return calls;
 }
 
 /* A program may have a function or a collation that this session lacks. */

@@ -214,17 +214,12 @@ may_orphan(struct sql_table *table)
 }
 
 static bool
-names_key(const struct sql_table *table, struct sql_span expression)
+names_key(const struct sql_table *table, const char *expression)
 {
-    char name[SQL_NAME_BYTES];
-
-    for (struct sql_token at = sql_token_at(expression.text);
-         at.kind != SQL_END && at.text < expression.end; at = sql_token_after(at)) {
-        const int column = sql_token_name(at, name) ? sql_column_find(table, name) : -1;
-
-        if (column >= 0 && (column == table->key_column || table->columns[column].alias))
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if (((int)i == table->key_column || table->columns[i].alias) &&
+            sql_value_may_name(expression, table->columns[i].name))
             return true;
-    }
     return false;
 }
 
@@ -232,7 +227,7 @@ static bool
 checks_read_key(const struct sql_table *table)
 {
     for (const struct sql_check *check = sql_first_check(table); check != NULL; check = check->next)
-        if (names_key(table, sql_span_of(check->expression)))
+        if (names_key(table, check->expression))
             return true;
     return false;
 }

@@ -64,35 +64,36 @@ sql_allowed_pragma(kiln_sql *sql, const char *name)
 
 /* Is an argument of the function the name of a temporary or attached database? */
 static bool
-names_other_schema(kiln_sql *sql, const struct sql_source *source)
+names_other_schema(kiln_sql *sql, const struct sql_node *arguments)
 {
-    struct sql_token at = sql_token_after(source->name);
     char schema[SQL_NAME_BYTES];
-    struct sql_span argument;
 
-    for (bool calls = sql_token_is(at, "("); calls && sql_list_next(&at, &argument);) {
-        struct sql_token first = sql_token_at(argument.text);
+    if (arguments == NULL)
+        return false;
+    SQL_EACH_CHILD (at, arguments) {
+        const struct sql_node *argument = sql_node_bare(at);
 
-        if (sql_token_after(first).text >= argument.end && sql_token_name(first, schema) &&
-            sqlite3_stricmp(schema, "main") != 0 &&
-            (sqlite3_stricmp(schema, "temp") == 0 || sqlite3_db_readonly(sql->sqlite, schema) >= 0))
+        if (argument->count > 0 || !sql_token_name(argument->name, schema) ||
+            sqlite3_stricmp(schema, "main") == 0)
+            continue;
+        if (sqlite3_stricmp(schema, "temp") == 0 || sqlite3_db_readonly(sql->sqlite, schema) >= 0)
             return true;
     }
     return false;
 }
 
-kiln_status
-sql_allowed_source(kiln_sql *sql, const struct sql_source *source)
+static kiln_status
+table_check(kiln_sql *sql, struct sql_token table, const struct sql_node *arguments)
 {
     static const char *const files[] = {"dbstat", "sqlite_dbpage", NULL};
     char name[SQL_NAME_BYTES];
 
-    if (source->table != NULL || source->query != NULL || !sql_token_name(source->name, name))
+    if (!sql_token_name(table, name))
         return KILN_OK;
     bool is_pragma = sqlite3_strnicmp(name, PRAGMA_PREFIX, strlen(PRAGMA_PREFIX)) == 0;
     if ((!is_pragma && !sql_is_among(name, files)) ||
         sql_object_find(sql, SQL_VIEW, name) != NULL || sql_name_is_native(sql, name) ||
-        names_other_schema(sql, source))
+        names_other_schema(sql, arguments))
         return KILN_OK;
     if (is_pragma)
         return sql_allowed_pragma(sql, name + strlen(PRAGMA_PREFIX));
@@ -101,7 +102,21 @@ sql_allowed_source(kiln_sql *sql, const struct sql_source *source)
 }
 
 kiln_status
+sql_allowed_source(kiln_sql *sql, const struct sql_source *source)
+{
+    if (source->table != NULL || source->query != NULL)
+        return KILN_OK;
+    return table_check(sql, source->name, sql_node_child(source->node, TREE_ROW));
+}
+
+/* The modules that table_check knows have the arguments of a call. */
+kiln_status
 sql_allowed_module(kiln_sql *sql, struct sql_token using)
 {
-    return sql_allowed_source(sql, &(struct sql_source){.name = sql_token_after(using)});
+    const struct sql_token module = sql_token_after(using);
+    struct sql_tree *call = sql_value_try(sql_span_of(module.text));
+    const kiln_status rc = table_check(sql, module, call != NULL ? call->root->first : NULL);
+
+    sql_tree_release(call);
+    return rc;
 }

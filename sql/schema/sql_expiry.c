@@ -67,15 +67,10 @@ static bool
 name_read(struct sql_token name, struct action *action_out)
 {
     char text[2 * SQL_NAME_BYTES + 64];
-    size_t size = 0;
 
     if (name.kind != SQL_QUOTED || name.size < 2 || name.size > sizeof(text))
         return false;
-    for (size_t i = 1; i < name.size - 1; i++) {
-        text[size++] = name.text[i];
-        i += name.text[i] == name.text[0] && name.text[0] != '[';
-    }
-    text[size] = '\0';
+    sql_token_unquote(name, text);
     return action_read(sql_token_at(text), action_out);
 }
 

@@ -66,10 +66,11 @@ static bool
 names_another_column(const struct sql_table *table, const struct sql_check *check, int added)
 {
     for (uint32_t i = 0; i < table->column_count; i++)
-        if ((int)i != added && sql_check_names(check, table->columns[i].name))
+        if ((int)i != added && sql_value_may_name(check->expression, table->columns[i].name))
             return true;
-    return sql_check_names(check, "rowid") || sql_check_names(check, "oid") ||
-           sql_check_names(check, "_rowid_");
+    return sql_value_may_name(check->expression, "rowid") ||
+           sql_value_may_name(check->expression, "oid") ||
+           sql_value_may_name(check->expression, "_rowid_");
 }
 
 static bool
@@ -97,7 +98,7 @@ obstacle_find(const struct sql_table *before, const struct sql_table *table, int
         return "adding a column with a random default";
     for (const struct sql_check *check = sql_first_check(table); check != NULL;
          check = check->next) {
-        if (!sql_check_names(check, column->name))
+        if (!sql_value_may_name(check->expression, column->name))
             continue;
         if (names_another_column(table, check, added))
             return "adding a column with a CHECK on other columns";

@@ -72,6 +72,17 @@ sql_tree_try(kiln_sql *sql, const char *text)
     return NULL;
 }
 
+struct sql_tree *
+sql_value_try(struct sql_span text)
+{
+    struct sql_tree *tree;
+
+    if (sql_tree_parse_value(text, &tree) == KILN_OK && tree->is_whole)
+        return tree;
+    sql_tree_release(tree);
+    return NULL;
+}
+
 /* ---- walking --------------------------------------------------------------------------------- */
 
 const struct sql_node *
@@ -180,6 +191,30 @@ sql_node_calls(const struct sql_node *node, const char *const *names)
     while (*names != NULL && !sql_token_names(node->name, *names))
         names++;
     return *names != NULL;
+}
+
+bool
+sql_value_may_name(const char *text, const char *column)
+{
+    struct sql_tree *tree = sql_value_try(sql_span_of(text));
+    bool names = false;
+
+    if (tree == NULL)
+        return true;
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_COLUMN))
+        names |= sql_token_names(at->name, column);
+    sql_tree_release(tree);
+    return names;
+}
+
+bool
+sql_value_may_have(const char *text, uint64_t kinds)
+{
+    struct sql_tree *tree = sql_value_try(sql_span_of(text));
+    const bool may = tree == NULL || (tree->root->kinds & kinds) != 0;
+
+    sql_tree_release(tree);
+    return may;
 }
 
 const struct sql_node *

@@ -206,6 +206,8 @@ kiln_status sql_tree_take(kiln_sql *sql, const char *text, struct sql_tree **tre
 /* For a reader that can assume the worst: NULL unless there is a whole tree.  Without a session,
  * the text is always parsed. */
 struct sql_tree *sql_tree_try(kiln_sql *sql, const char *text);
+/* The same for an expression. */
+struct sql_tree *sql_value_try(struct sql_span text);
 void sql_tree_release(struct sql_tree *tree); /* which may be NULL */
 /* Releases the session's last tree. */
 void sql_tree_forget(kiln_sql *sql);
@@ -278,6 +280,10 @@ bool sql_node_calls(const struct sql_node *node, const char *const *names);
 /* Are they one expression, apart from quotes, case, qualifiers, parentheses and the spelling of
  * operators?  It is in sql_spans.c. */
 bool sql_values_alike(const struct sql_node *a, const struct sql_node *b);
+/* These two parse an expression, and return true if they cannot.  Has it a COLUMN of this name, or
+ * a node of these kinds? */
+bool sql_value_may_name(const char *text, const char *column);
+bool sql_value_may_have(const char *text, uint64_t kinds);
 /* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */
 const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql_constraint op);
 /* The first child of a kind; NULL if there is none, or `node` is NULL. */

@@ -143,15 +143,15 @@ is_key_name(const struct sql_node *value)
 static bool
 is_written_as(struct sql_span text, const struct sql_node *value, bool is_key)
 {
-    struct sql_tree *tree;
+    struct sql_tree *tree = sql_value_try(text);
 
-    if (sql_tree_parse_value(text, &tree) != KILN_OK)
+    if (tree == NULL)
         return false;
-    const struct sql_node *written = tree->is_whole ? sql_node_bare(tree->root->first) : NULL;
-    bool is_alike = written != NULL && sql_values_alike(written, value);
+    const struct sql_node *written = sql_node_bare(tree->root->first);
+    bool is_alike = sql_values_alike(written, value);
 
     value = sql_node_bare(value);
-    if (written != NULL && is_key && is_key_name(written) && is_key_name(value))
+    if (is_key && is_key_name(written) && is_key_name(value))
         is_alike = sql_tokens_name_alike(written->name, value->name);
     sql_tree_release(tree);
     return is_alike;
@@ -226,40 +226,40 @@ actions_load(struct sql_rules *rules, const struct sql_definition *definition)
     }
 }
 
-/* In a definition, a name in double quotes that is no column is a text.  In a query it is an
- * error. */
-static void
-expression_append(const struct sql_table *table, struct sql_span expression, sqlite3_str *text)
-{
-    struct sql_token previous = {SQL_END, "", 0};
-    char name[SQL_NAME_BYTES];
-
-    sqlite3_str_appendall(text, "(");
-    for (struct sql_token at = sql_token_at(expression.text); at.text < expression.end;
-         previous = at, at = sql_token_after(at)) {
-        if (at.text[0] != '"' || !sql_token_name(at, name) || sql_column_find(table, name) >= 0 ||
-            sql_token_is(sql_token_after(at), ".") || sql_token_is(sql_token_after(at), "(") ||
-            sql_token_is(previous, "COLLATE") || sql_token_is(previous, "AS"))
-            continue;
-        sqlite3_str_appendf(text, "%.*s%Q", (int)(at.text - expression.text), expression.text,
-                            name);
-        expression.text = at.text + at.size;
-    }
-    sqlite3_str_appendf(text, "%.*s\n)", SQL_SPAN(expression));
-}
-
 /* Does it call a function that treats a JSON argument unlike a text? */
 static bool
-passes_json(const char *text)
+passes_json(const struct sql_tree *tree)
 {
     static const char *const functions[] = {"json_array", "json_insert", "json_object",
                                             "json_quote", "json_set",    "json_replace",
                                             "subtype",    NULL};
+    char name[SQL_NAME_BYTES];
 
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_among(at, functions) || sqlite3_strnicmp(at.text, "jsonb_", 6) == 0)
+    SQL_EACH_NODE (call, tree->root, TREE_BIT(TREE_CALL))
+        if (sql_token_name(call->name, name) &&
+            (sql_is_among(name, functions) || sqlite3_strnicmp(name, "jsonb_", 6) == 0))
             return true;
-    return false;
+    return !tree->is_whole;
+}
+
+/* In a definition, a name in double quotes that is no column is a text.  In a query it is an
+ * error. */
+static void
+expression_append(struct sql_rules *rules, const struct sql_tree *tree, sqlite3_str *text)
+{
+    const char *rest = tree->text;
+    char name[SQL_NAME_BYTES];
+
+    rules->has_json |= passes_json(tree);
+    sqlite3_str_appendall(text, "(");
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_COLUMN)) {
+        if (at->name.text[0] != '"' || !sql_token_name(at->name, name) ||
+            sql_column_find(rules->table, name) >= 0)
+            continue;
+        sqlite3_str_appendf(text, "%.*s%Q", (int)(at->name.text - rest), rest, name);
+        rest = at->span.end;
+    }
+    sqlite3_str_appendf(text, "%s\n)", rest);
 }
 
 static kiln_status
@@ -271,22 +271,10 @@ select_finish(struct sql_rules *rules, sqlite3_str *text, sqlite3_stmt **stateme
 
     sqlite3_str_appendf(text, " FROM %s AS \"%w\"", sql_row_name(table, row), table->name);
     char *query = sqlite3_str_finish(text);
-    rules->has_json |= query != NULL && passes_json(query);
     if (rc == KILN_OK)
         return sql_prepare_owned(table->sql, query, statement_out);
     sqlite3_free(query);
     return rc;
-}
-
-bool
-sql_check_names(const struct sql_check *check, const char *name)
-{
-    for (struct sql_token at = sql_token_at(check->expression); at.kind != SQL_END;
-         at = sql_token_after(at))
-        if (at.text[0] != '\'' && sql_token_names(at, name) &&
-            !sql_token_is(sql_token_after(at), "("))
-            return true;
-    return false;
 }
 
 /* The statement gives the number of the first CHECK that fails.  `only` is NULL, or the column that
@@ -296,25 +284,30 @@ check_load(struct sql_rules *rules, const struct sql_column *only, sqlite3_stmt 
 {
     struct sql_table *table = rules->table;
     const struct sql_check *check = sql_first_check(table);
+    struct sql_tree *tree;
+    kiln_status rc = KILN_OK;
 
     if (check == NULL)
         return KILN_OK;
     sqlite3_str *text = sqlite3_str_new(NULL);
     sqlite3_str_appendall(text, only != NULL ? "SELECT CASE WHEN 0 THEN 0" : "SELECT CASE");
     for (uint32_t i = 0; check != NULL; i++, check = check->next) {
-        if (only != NULL && !sql_check_names(check, only->name))
+        if (only != NULL && !sql_value_may_name(check->expression, only->name))
             continue;
+        SQL_TRY(sql_tree_status(table->sql,
+                                sql_tree_parse_value(sql_span_of(check->expression), &tree)));
         sqlite3_str_appendall(text, " WHEN NOT ");
-        expression_append(table, sql_span_of(check->expression), text);
+        expression_append(rules, tree, text);
+        sql_tree_release(tree);
         sqlite3_str_appendf(text, " THEN %u", i);
     }
     sqlite3_str_appendall(text, " END");
-    if (!sql_trusts_schema(table->sql) && sqlite3_str_errcode(text) == SQLITE_OK &&
-        sql_stored_calls_check(table->sql, sqlite3_str_value(text)) != KILN_OK) {
-        sqlite3_free(sqlite3_str_finish(text));
-        return table->sql->status;
-    }
+    if (!sql_trusts_schema(table->sql) && sqlite3_str_errcode(text) == SQLITE_OK)
+        SQL_TRY(sql_stored_calls_check(table->sql, sqlite3_str_value(text)));
     return select_finish(rules, text, statement_out);
+out:
+    sqlite3_free(sqlite3_str_finish(text));
+    return rc;
 }
 
 static bool
@@ -326,38 +319,39 @@ is_pending(const struct sql_rules *rules, uint32_t column)
     return rules->table->columns[column].expression != NULL;
 }
 
-static bool
-uses_pending(const struct sql_rules *rules, const char *expression)
+/* Loads a computed column, unless it uses one that is pending. */
+static kiln_status
+computed_try(struct sql_rules *rules, uint32_t number, const struct sql_tree *tree)
 {
-    char name[SQL_NAME_BYTES];
-
-    for (struct sql_token at = sql_token_at(expression); at.kind != SQL_END;
-         at = sql_token_after(at)) {
-        int column =
-            at.text[0] != '\'' && sql_token_after(at).text[0] != '(' && sql_token_name(at, name)
-                ? sql_column_find(rules->table, name)
-                : -1;
-        if (column >= 0 && is_pending(rules, (uint32_t)column))
-            return true;
-    }
-    return false;
-}
-
-static uint64_t
-inputs_find(const struct sql_table *table, const char *expression)
-{
+    const struct sql_table *table = rules->table;
+    bool knows_inputs = table->columns[number].hidden && tree->is_whole;
     char name[SQL_NAME_BYTES];
     uint64_t inputs = 0;
 
-    for (struct sql_token at = sql_token_at(expression); at.kind != SQL_END;
-         at = sql_token_after(at)) {
-        const int column = sql_token_name(at, name) ? sql_column_find(table, name) : -1;
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_COLUMN)) {
+        const int column = sql_token_name(at->name, name) ? sql_column_find(table, name) : -1;
 
-        if (column >= 64 || (column >= 0 && !sql_column_is_plain(&table->columns[column])))
-            return 0;
-        inputs |= column >= 0 ? UINT64_C(1) << column : 0;
+        if (column < 0)
+            continue;
+        if (is_pending(rules, (uint32_t)column))
+            return KILN_OK;
+        if (column < 64 && sql_column_is_plain(&table->columns[column]))
+            inputs |= UINT64_C(1) << column;
+        else
+            knows_inputs = false;
     }
-    return inputs;
+    const kiln_status rc = sql_stored_text_check(table->sql, table->columns[number].expression);
+
+    if (rc != KILN_OK)
+        return rc;
+    struct sql_computed *computed = &rules->computed[rules->computed_count++];
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    computed->column = (int)number;
+    computed->inputs = knows_inputs ? inputs : 0;
+    sqlite3_str_appendall(text, "SELECT ");
+    expression_append(rules, tree, text);
+    return select_finish(rules, text, &computed->statement);
 }
 
 static kiln_status
@@ -375,16 +369,15 @@ computed_load(struct sql_rules *rules)
         uint32_t before = rules->computed_count;
         for (uint32_t i = 0; i < table->column_count; i++) {
             const char *expression = table->columns[i].expression;
-            if (!is_pending(rules, i) || uses_pending(rules, expression))
+            struct sql_tree *tree;
+
+            if (!is_pending(rules, i))
                 continue;
-            SQL_TRY(sql_stored_text_check(table->sql, expression));
-            struct sql_computed *computed = &rules->computed[rules->computed_count++];
-            sqlite3_str *text = sqlite3_str_new(NULL);
-            computed->column = (int)i;
-            computed->inputs = table->columns[i].hidden ? inputs_find(table, expression) : 0;
-            sqlite3_str_appendall(text, "SELECT ");
-            expression_append(table, (struct sql_span){expression, strchr(expression, 0)}, text);
-            SQL_TRY(select_finish(rules, text, &computed->statement));
+            SQL_TRY(
+                sql_tree_status(table->sql, sql_tree_parse_value(sql_span_of(expression), &tree)));
+            rc = computed_try(rules, i, tree);
+            sql_tree_release(tree);
+            SQL_TRY(rc);
         }
         if (rules->computed_count == before)
             return sql_fail(table->sql, KILN_INVALID, "generated column loop in %s", table->name);
@@ -484,6 +477,9 @@ sql_default_append(const struct sql_column *column, sqlite3_str *text)
 static kiln_status
 default_load(struct sql_rules *rules, const struct sql_column *column)
 {
+    /* An operator such as LIKE or -> calls a function too. */
+    const uint64_t varying = TREE_BIT(TREE_NOW) | TREE_BIT(TREE_CALL) | TREE_BIT(TREE_PATTERN) |
+                             TREE_BIT(TREE_INFIX) | TREE_BIT(TREE_QUERY) | TREE_BIT(TREE_SOURCE);
     struct sql_table *table = rules->table;
     kiln_status rc = sql_stored_calls_check(table->sql, column->default_text);
 
@@ -497,9 +493,7 @@ default_load(struct sql_rules *rules, const struct sql_column *column)
     sqlite3_str_appendall(text, "SELECT ");
     sql_default_append(column, text);
     struct sql_default *own = &rules->defaults[column - table->columns];
-    struct sql_token first = sql_token_at(column->default_text);
-    own->is_constant =
-        sql_token_after(first).kind == SQL_END && sqlite3_strnicmp(first.text, "CURRENT_", 8) != 0;
+    own->is_constant = !sql_value_may_have(column->default_text, varying);
     return sql_prepare_owned(table->sql, sqlite3_str_finish(text), &own->statement);
 }
 

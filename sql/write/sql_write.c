@@ -734,8 +734,7 @@ default_is_uniform(const struct sql_table *table, const struct sql_column *added
     const char *text = added->default_text;
 
     return added->expression == NULL && !sql_column_is_json(added) && !table->inferred &&
-           text != NULL &&
-           (strchr(text + 1, '(') == NULL || sql_token_after(sql_token_at(text)).kind == SQL_END);
+           text != NULL && !sql_value_may_have(text, TREE_BIT(TREE_CALL) | TREE_BIT(TREE_QUERY));
 }
 
 /* Gives all records the uniform default without visiting them, if the engine can.  The row is the
