@@ -9,6 +9,7 @@
 
 #include <math.h>
 
+#include "sql/resolve/sql_functions.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_schema_internal.h"
 #include "sql/sql_write_internal.h"
@@ -303,16 +304,6 @@ view_list(void *context, const struct sql_object *object)
     return KILN_OK;
 }
 
-static bool
-is_unknown_function(kiln_sql *sql, const char *name)
-{
-    char query[3 * SQL_NAME_BYTES];
-
-    sqlite3_snprintf(sizeof(query), query,
-                     "SELECT count(*) FROM pragma_function_list WHERE name = lower(%Q)", name);
-    return sql_ask(sql, query) <= 0;
-}
-
 /* It includes the views that this one reads, up to *views_inout of them. */
 static bool
 calls_unknown_function(kiln_sql *sql, const struct sql_object *view, uint32_t *views_inout)
@@ -323,13 +314,14 @@ calls_unknown_function(kiln_sql *sql, const struct sql_object *view, uint32_t *v
 
     if (tree == NULL)
         return false;
-    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_CALL) | TREE_BIT(TREE_SOURCE)) {
+    SQL_EACH_NODE (at, tree->root,
+                   TREE_BIT(TREE_CALL) | TREE_BIT(TREE_PATTERN) | TREE_BIT(TREE_SOURCE)) {
         if (calls || !sql_token_name(at->name, name))
             continue;
         const struct sql_object *inner = sql_object_find(sql, SQL_VIEW, name);
 
-        if (at->kind == TREE_CALL || sql_node_child(at, TREE_ROW) != NULL) {
-            calls = is_unknown_function(sql, name);
+        if (at->kind != TREE_SOURCE || sql_node_child(at, TREE_ROW) != NULL) {
+            calls = sql_function_name_traits(sql, name) == SQL_FUNCTION_UNKNOWN;
         } else if (inner != NULL && inner != view && *views_inout > 0) {
             --*views_inout;
             calls = calls_unknown_function(sql, inner, views_inout);

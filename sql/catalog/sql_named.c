@@ -174,7 +174,7 @@ is_listing(struct sql_token token)
     static const char *const prefixes[] = {"kiln", "pragma_", "sqlite"};
     char name[SQL_NAME_BYTES];
 
-    if (token.text[0] == '\'' || !sql_token_name(token, name))
+    if (!sql_token_name(token, name))
         return false;
     for (size_t i = 0; i < sizeof(prefixes) / sizeof(*prefixes); i++)
         if (sqlite3_strnicmp(name, prefixes[i], (int)strlen(prefixes[i])) == 0)
@@ -184,50 +184,53 @@ is_listing(struct sql_token token)
 
 /* Can the statement use a table or a column that its text does not name? */
 static bool
-is_indirect(kiln_sql *sql, const char *text)
+is_indirect(kiln_sql *sql, const struct sql_tree *tree)
 {
-    const struct sql_head head = sql_head_of(text);
-
-    if (head.verb >= HEAD_ROLLBACK && head.verb <= HEAD_RELEASE)
-        return false;
-    if (sql_head_writes(&head) ? has_triggers(sql) : head.verb != HEAD_QUERY)
+    if (sql_node_has(tree->root, TREE_OTHER) || (!sql_tree_only_reads(tree) && has_triggers(sql)))
         return true;
-    for (struct sql_token at = head.first; at.kind != SQL_END; at = sql_token_after(at))
-        if (is_listing(at))
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_CALL))
+        if (is_listing(at->name))
             return true;
-    return sql_names_view(sql, text);
+    return sql_names_view(sql, tree->text);
 }
 
-/* Do the tokens from here on stand for all columns of a table? */
+/* A join of tables needs all their columns, because a hash join must know the arrays. */
 static bool
-means_all_columns(struct sql_token token)
+tree_is_served(const struct sql_table *table, const struct sql_tree *tree)
 {
-    const struct sql_token next = sql_token_after(token);
+    bool is_named = false,
+         needs_all = (tree->joins & TREE_NATURAL) != 0 || sql_node_has(tree->root, TREE_USING);
 
-    if (sql_token_is(token, "*"))
-        return next.kind == SQL_END || sql_token_is(next, ",") || sql_token_is(next, "FROM");
-    if (sql_token_is(token, "INTO"))
-        return !sql_token_is(sql_token_after(next), "(");
-    if (sql_token_is(token, "IN"))
-        return !sql_token_is(next, "(");
-    return sql_token_is(token, "JOIN"); /* NATURAL, and hash joins need to know the arrays */
+    SQL_EACH_NODE (star, tree->root, TREE_BIT(TREE_STAR))
+        needs_all |= star->parent->kind == TREE_RESULT;
+    SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE)) {
+        const struct sql_table *named = sql_table_of_token(table->sql, source->name);
+        const struct sql_node *up = source->parent;
+
+        is_named |= named != NULL && named->container == table->container;
+        needs_all |= named != NULL && named->container != table->container;
+        needs_all |= up->kind == TREE_IN;
+        if (up->kind == TREE_INSERT)
+            needs_all |= sql_node_child(up, TREE_NAMES) == NULL;
+        if (up->kind == TREE_FROM && source != up->first)
+            needs_all |= sql_node_child(source, TREE_ROW) == NULL;
+    }
+    return !is_named || !needs_all;
 }
 
 static bool
 serves(const struct sql_table *table, const char *text)
 {
-    bool is_named = false, needs_all = false;
+    const enum sql_head_verb verb = sql_head_of(text).verb;
 
-    if (table->needs_scan || is_indirect(table->sql, text))
-        return false;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        const struct sql_table *named = sql_table_of_token(table->sql, at);
+    if (table->needs_scan || (verb >= HEAD_ROLLBACK && verb <= HEAD_RELEASE))
+        return !table->needs_scan;
+    struct sql_tree *tree = sql_tree_try(table->sql, text);
+    const bool is_served =
+        tree != NULL && !is_indirect(table->sql, tree) && tree_is_served(table, tree);
 
-        is_named |= named != NULL && named->container == table->container;
-        needs_all |=
-            means_all_columns(at) || (named != NULL && named->container != table->container);
-    }
-    return !is_named || !needs_all;
+    sql_tree_release(tree);
+    return is_served;
 }
 
 bool
@@ -276,31 +279,23 @@ name_add(struct sql_table *table, const char *unknown)
     return false;
 }
 
-/* Might SQLite have taken the name of a missing column for an alias?  That occurs twice. */
+/* SQLite takes the name of a missing column for an alias, or for a column of another table.  A
+ * partial table then needs a scan, and a full one gets the column.  False: nothing changes. */
 static bool
-may_be_mistaken(const struct sql_table *table, const char *text)
+mistakes_correct(struct sql_table *table, const struct sql_tree *tree)
 {
-    char name[SQL_NAME_BYTES];
-
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        if (at.text[0] == '\'' || !sql_token_name(at, name) || sql_table_of_token(table->sql, at))
-            continue;
-        if (sql_mentions(at.text + at.size, name) && is_missing_field(table, name))
-            return true;
-    }
-    return false;
-}
-
-/* SQLite takes the name of a missing column for an alias, or for a column of another table. */
-static bool
-names_add(struct sql_table *table, const char *text)
-{
+    const bool gains = has_full_top(table) && sql_named_may_gain(table);
     char name[SQL_NAME_BYTES];
     bool has_added = false;
 
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (at.text[0] != '\'' && sql_token_name(at, name) && is_missing_field(table, name))
-            has_added |= sql_path_note(table, name);
+    if (!table->is_partial && !gains)
+        return false;
+    SQL_EACH_NODE (column, tree->root, TREE_BIT(TREE_COLUMN)) {
+        if (!sql_token_name(column->name, name) || !is_missing_field(table, name))
+            continue;
+        table->needs_scan |= table->is_partial;
+        has_added |= table->is_partial || sql_path_note(table, name);
+    }
     return has_added;
 }
 
@@ -314,18 +309,21 @@ sql_named_resolve(kiln_sql *sql, const char *text, kiln_status status)
         return false;
     if (unknown == NULL && (status != KILN_OK || !sql->has_partial_tables))
         return false;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
-        struct sql_table *table = sql_table_of_token(sql, at);
+    struct sql_tree *tree = sql_tree_try(sql, text);
+
+    if (tree == NULL)
+        return false;
+    SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE)) {
+        struct sql_table *table = sql_table_of_token(sql, source->name);
 
         if (table == NULL || !table->loaded || table->outdated)
             continue;
         if (unknown != NULL)
             table->outdated = sql_named_may_gain(table) && name_add(table, unknown);
-        else if (table->is_partial && may_be_mistaken(table, text))
-            table->outdated = table->needs_scan = true;
-        else if (has_full_top(table) && sql_named_may_gain(table))
-            table->outdated = names_add(table, text);
+        else
+            table->outdated = mistakes_correct(table, tree);
         again |= table->outdated;
     }
+    sql_tree_release(tree);
     return again && sql_tables_renew(sql) == KILN_OK;
 }

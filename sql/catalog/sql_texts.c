@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sql/catalog/sql_texts.c -- what the text of a statement or of a stored object may name. */
 #include "sql/catalog/sql_catalog.h"
+#include "sql/syntax/sql_tree.h"
 
 enum { UNTRUSTED_QUERIES_MAX = 2000 };
 
@@ -13,17 +14,29 @@ sql_text_compiled(const kiln_sql *sql)
     return sql->compiling;
 }
 
-bool
-sql_names_view(kiln_sql *sql, const char *text)
+static bool
+is_view_name(const kiln_sql *sql, struct sql_token token)
 {
     char name[SQL_NAME_BYTES];
 
+    return sql_token_name(token, name) && sql_object_find(sql, SQL_VIEW, name) != NULL;
+}
+
+bool
+sql_names_view(kiln_sql *sql, const char *text)
+{
     if (sql_has_native_names(sql) || sql->object_count == 0)
         return sql_has_native_names(sql);
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (sql_token_name(at, name) && sql_object_find(sql, SQL_VIEW, name) != NULL)
-            return true;
-    return false;
+    struct sql_tree *tree = sql_tree_try(sql, text);
+
+    if (tree == NULL)
+        return true;
+    bool names = is_view_name(sql, tree->head.table);
+
+    SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE))
+        names = names || is_view_name(sql, source->name);
+    sql_tree_release(tree);
+    return names;
 }
 
 static uint64_t

@@ -13,10 +13,7 @@
 #include "sql/catalog/sql_catalog.h"
 
 enum { LIST_NAME, LIST_BUILTIN, LIST_TYPE, LIST_FLAGS = 5 };
-enum {
-    LISTED = 0x40,
-    ALL_TRAITS = SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES | SQL_FUNCTION_ADDED
-};
+enum { LISTED = 0x40 };
 
 bool
 sql_call_is_plain(kiln_sql *sql, const struct sql_node *call)
@@ -93,8 +90,8 @@ list_search(const char *list, const char *name)
     uint32_t found = 0;
 
     for (const char *at = list; at != NULL && *at != '\0'; at += strlen(at) + 1) {
-        if (SQL_CHECK(NULL, (*at & ~ALL_TRAITS) == LISTED) != KILN_OK)
-            return ALL_TRAITS;
+        if (SQL_CHECK(NULL, (*at & ~SQL_FUNCTION_UNKNOWN) == LISTED) != KILN_OK)
+            return SQL_FUNCTION_UNKNOWN;
         if ((at[1] | 0x20) == (name[0] | 0x20) && sqlite3_stricmp(at + 1, name) == 0)
             found |= (uint32_t)*at;
     }
@@ -107,10 +104,11 @@ sql_function_traits(kiln_sql *sql, const struct sql_node *call)
     char name[SQL_NAME_BYTES];
 
     if (SQL_CHECK(NULL, call->kind == TREE_CALL) != KILN_OK)
-        return ALL_TRAITS;
+        return SQL_FUNCTION_UNKNOWN;
     if ((sql->options.flags & KILN_SQL_UNTRUSTED) != 0 && sql->owns_sqlite)
         return 0; /* such a session has only the functions of kiln and SQLite */
-    return sql_token_name(call->name, name) ? sql_function_name_traits(sql, name) : ALL_TRAITS;
+    return sql_token_name(call->name, name) ? sql_function_name_traits(sql, name)
+                                            : SQL_FUNCTION_UNKNOWN;
 }
 
 uint32_t
@@ -124,7 +122,7 @@ sql_function_name_traits(kiln_sql *sql, const char *name)
         list_read(sql);
         found = list_search(sql->functions.list, name);
     }
-    return found != 0 ? found & ALL_TRAITS : ALL_TRAITS;
+    return found != 0 ? found & SQL_FUNCTION_UNKNOWN : SQL_FUNCTION_UNKNOWN;
 }
 
 /* As in SQLite, an added function precedes a built-in one, and an exact count of arguments precedes

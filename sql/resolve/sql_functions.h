@@ -8,7 +8,8 @@
 enum {
     SQL_FUNCTION_AGGREGATES = 1,
     SQL_FUNCTION_VARIES = 2, /* it is scalar, and lacks SQLITE_DETERMINISTIC */
-    SQL_FUNCTION_ADDED = 16  /* it is not built into SQLite */
+    SQL_FUNCTION_ADDED = 16, /* it is not built into SQLite */
+    SQL_FUNCTION_UNKNOWN = SQL_FUNCTION_AGGREGATES | SQL_FUNCTION_VARIES | SQL_FUNCTION_ADDED
 };
 
 /* The traits of the program's functions with the name of this CALL; 0 if only SQLite has that

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "sql/base/sql_errors.h"
+#include "sql/syntax/sql_tree.h"
 
 enum { VARIABLES_MAX = 1 << 18 }; /* builds of SQLite allow up to 250,000 */
 
@@ -95,16 +96,12 @@ sql_parameter_add(struct sql_parameters *list, struct sql_token name, size_t *nu
 
 /* CREATE TABLE AS is the only definition that can have parameters. */
 static bool
-creates_from_query(struct sql_token at)
+may_have_parameters(const char *statement)
 {
-    at = sql_token_after(at);
-    if (sql_token_is(at, "TEMP") || sql_token_is(at, "TEMPORARY"))
-        at = sql_token_after(at);
-    if (!sql_token_is(at, "TABLE"))
-        return false;
-    while (at.kind != SQL_END && strchr("(;", at.text[0]) == NULL && !sql_token_is(at, "AS"))
-        at = sql_token_after(at);
-    return sql_token_is(at, "AS");
+    const struct sql_head head = sql_head_of(statement);
+
+    return !sql_head_defines(&head) ||
+           (head.object == SQL_DDL_TABLE && sql_token_is(head.rest, "AS"));
 }
 
 /* `visit` may be NULL. */
@@ -118,13 +115,13 @@ parameters_scan(const char *text, size_t count_max, struct sql_parameters *list,
         return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         const char *end = sql_statement_end(at.text);
-        bool defines = sql_token_defines(at) && !creates_from_query(at);
+        const bool may_have = at.text < end && may_have_parameters(at.text);
 
         list->first = list->count;
         for (; at.text < end; at = sql_token_after(at)) {
             size_t number = 0;
 
-            if (!defines && sql_parameter_extend(&at))
+            if (may_have && sql_parameter_extend(&at))
                 SQL_TRY(parameter_add(list, at, count_max, &number));
             if (number > 0 && visit != NULL)
                 visit(context, at, list->first + number);
