@@ -168,8 +168,7 @@ part_read(struct reader *reader, const struct sql_node *key, struct sql_key_part
     if (value->kind == TREE_COLLATE)
         part_out->collation = name_of(reader, value->name);
     reader->is_doubtful |= !is_built_in(part_out->collation);
-    while (value->kind == TREE_COLLATE || value->kind == TREE_PARENS)
-        value = value->first;
+    value = sql_node_uncollated(value);
     if (value->kind != TREE_COLUMN && value->kind != TREE_STRING)
         return NULL;
     return name_of(reader, value->name);

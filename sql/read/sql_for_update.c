@@ -121,15 +121,6 @@ is_listed(const char *list, const struct sql_node *source)
     return false;
 }
 
-static bool
-is_common_table(const struct sql_tree *tree, struct sql_token name)
-{
-    SQL_EACH_NODE (common, tree->root, TREE_BIT(TREE_COMMON))
-        if (sql_tokens_name_alike(common->name, name))
-            return true;
-    return false;
-}
-
 /* A name for the rowid that no column of the program has taken.  NULL: there is none. */
 static const char *
 rowid_name(const struct sql_table *table)
@@ -161,7 +152,7 @@ tables_add(struct sql_for_update *plan, const struct sql_node *from, const char 
             return false;
         if (nested != NULL || !is_listed(list, source) || sql_node_child(source, TREE_ROW) != NULL)
             continue;
-        if (!sql_token_name(source->name, name) || is_common_table(plan->tree, source->name))
+        if (!sql_token_name(source->name, name) || sql_tree_has_common(plan->tree, source->name))
             return false;
         struct sql_table *table = sql_table_find(plan->sql, name);
 

@@ -605,8 +605,7 @@ results_list(struct sql_tracer *tracer, const struct sql_node *row, struct list 
             SQL_TRY(star_expand(tracer, value, list));
             continue;
         }
-        while (core->kind == TREE_PARENS || core->kind == TREE_COLLATE)
-            core = core->first;
+        core = sql_node_uncollated(core);
         SQL_TRY(result_trace(tracer, value, &origin));
         origin.name = NULL;
         if (item->kind == TREE_RESULT && (item->name.size > 0 || core->kind == TREE_COLUMN))

@@ -141,16 +141,6 @@ column_write(const struct merge *merge, const struct sql_source *table,
     sqlite3_str_appendf(text, ".\"%w\" ", column->name);
 }
 
-/* In the outer SELECT, the name of a table may mean one of WITH. */
-static bool
-is_hidden(const struct merge *merge, struct sql_token name)
-{
-    SQL_EACH_NODE (common, merge->sources->tree->root, TREE_BIT(TREE_COMMON))
-        if (sql_tokens_name_alike(common->name, name))
-            return true;
-    return false;
-}
-
 /* A part of the inner SELECT, in which each column names its table.  NULL: no memory. */
 static char *
 inner_copy(const struct merge *merge, const struct sql_node *top, const char *before,
@@ -171,7 +161,8 @@ inner_copy(const struct merge *merge, const struct sql_node *top, const char *be
             continue;
         }
         table = &merge->sources->items[at->number];
-        sqlite3_str_appendf(text, " %s\"%w\" AS ", is_hidden(merge, at->name) ? "main." : "",
+        sqlite3_str_appendf(text, " %s\"%w\" AS ",
+                            sql_tree_has_common(merge->sources->tree, at->name) ? "main." : "",
                             table->table->name);
         alias_write(merge, table, text);
         sqlite3_str_appendchar(text, 1, ' ');

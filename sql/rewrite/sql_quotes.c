@@ -23,20 +23,11 @@ requoted(struct sql_token token, char quote)
 
 /* ---- which values may be columns ------------------------------------------------------------- */
 
-/* The value without the parentheses and COLLATE that SQLite skips for the name of a column. */
-static const struct sql_node *
-value_named(const struct sql_node *value)
-{
-    while (value->kind == TREE_PARENS || value->kind == TREE_COLLATE)
-        value = value->first;
-    return value;
-}
-
 /* Does a result give its column this name?  Without an alias, that is a column's name or its text. */
 static bool
 result_may_name(const struct sql_node *result, const struct sql_node *column, const char *name)
 {
-    const struct sql_node *value = value_named(result->first);
+    const struct sql_node *value = sql_node_uncollated(result->first);
 
     if (result->name.size > 0)
         return sql_token_names(result->name, name);
@@ -52,7 +43,7 @@ static bool
 values_may_name(const struct sql_node *values, const struct sql_node *column, const char *name)
 {
     SQL_EACH_CHILD (value, values->first) {
-        const struct sql_node *named = value_named(value);
+        const struct sql_node *named = sql_node_uncollated(value);
 
         if (named->kind == TREE_COLUMN && named != column && sql_token_names(named->name, name))
             return true;
@@ -326,7 +317,8 @@ values_have_name(const struct sql_node *values)
     if (!is_first || (query->parent->kind != TREE_SOURCE && query->parent->kind != TREE_COMMON))
         return false;
     SQL_EACH_CHILD (value, values->first)
-        if (value_named(value)->kind == TREE_COLUMN && is_ambiguous(value_named(value)))
+        if (sql_node_uncollated(value)->kind == TREE_COLUMN &&
+            is_ambiguous(sql_node_uncollated(value)))
             return true;
     return false;
 }
@@ -342,7 +334,7 @@ values_names_keep(struct sql_edits *edits, const struct sql_node *values)
     sql_edit_replace(edits, (struct sql_span){values->span.text, row->first->span.text},
                      sqlite3_mprintf("SELECT "));
     SQL_EACH_CHILD (value, row) {
-        const struct sql_node *named = value_named(value);
+        const struct sql_node *named = sql_node_uncollated(value);
 
         if (named->kind != TREE_COLUMN)
             sql_edit_append(edits, value->span.end,

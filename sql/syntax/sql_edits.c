@@ -104,14 +104,6 @@ is_edited(const struct sql_edits *edits, uint32_t count, struct sql_span span)
            edits->items[low].span.text < span.end + (edits->items[low].role == CLOSES);
 }
 
-static bool
-is_only_column(const struct sql_node *value)
-{
-    while (value->kind == TREE_PARENS || value->kind == TREE_COLLATE)
-        value = value->first;
-    return value->kind == TREE_COLUMN;
-}
-
 /* A column is named without its qualifier.  That alias could hide another column from an ORDER BY,
  * so it is given only where an outer query sees it, and in a compound query. */
 static void
@@ -126,7 +118,7 @@ names_keep(struct sql_edits *edits, const struct sql_node *top)
         if (result->name.size > 0 || value->kind == TREE_STAR ||
             !is_edited(edits, count, value->span))
             continue;
-        if (edits->names_columns && is_only_column(value))
+        if (edits->names_columns && sql_node_uncollated(value)->kind == TREE_COLUMN)
             continue;
         if (value->kind != TREE_COLUMN) {
             char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));

@@ -147,6 +147,14 @@ sql_node_bare(const struct sql_node *node)
     return node;
 }
 
+const struct sql_node *
+sql_node_uncollated(const struct sql_node *node)
+{
+    while (node->kind == TREE_PARENS || node->kind == TREE_COLLATE)
+        node = node->first;
+    return node;
+}
+
 uint32_t
 sql_node_place(const struct sql_node *node)
 {
@@ -273,6 +281,15 @@ sql_node_names_source(const struct sql_node *top, struct sql_token name)
         if (at->parent->kind != TREE_INSERT && at->parent->kind != TREE_IN &&
             (sql_tokens_name_alike(at->name, name) ||
              sql_tokens_name_alike(sql_source_name(at), name)))
+            return true;
+    return false;
+}
+
+bool
+sql_tree_has_common(const struct sql_tree *tree, struct sql_token name)
+{
+    SQL_EACH_NODE (common, tree->root, TREE_BIT(TREE_COMMON))
+        if (sql_tokens_name_alike(common->name, name))
             return true;
     return false;
 }

@@ -290,6 +290,8 @@ const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql
 const struct sql_node *sql_node_child(const struct sql_node *node, enum sql_kind kind);
 /* The value without the PARENS around it. */
 const struct sql_node *sql_node_bare(const struct sql_node *node);
+/* The same without COLLATE, which SQLite also skips for the name of a column. */
+const struct sql_node *sql_node_uncollated(const struct sql_node *node);
 /* Its place among the children of its parent, from 0. */
 uint32_t sql_node_place(const struct sql_node *node);
 /* The WHERE or ON of a query or write that only AND, OR and parentheses separate from the value,
@@ -305,6 +307,8 @@ const struct sql_node *sql_result_named(const struct sql_node *select, struct sq
 struct sql_token sql_source_name(const struct sql_node *source);
 /* Has a FROM, UPDATE or DELETE at or below `top` a table with this name or alias? */
 bool sql_node_names_source(const struct sql_node *top, struct sql_token name);
+/* Has any WITH a table of this name? */
+bool sql_tree_has_common(const struct sql_tree *tree, struct sql_token name);
 /* False unless it is a NUMBER of at most 18 digits, which always fits. */
 bool sql_node_integer(const struct sql_node *node, int64_t *integer_out);
 
