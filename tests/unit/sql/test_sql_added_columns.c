@@ -46,8 +46,11 @@ a_default_is_stored_once(void)
 
     CHECK_STR(ask(sql, "ALTER TABLE t ADD a TEXT NOT NULL DEFAULT 'new'"), "");
     CHECK(log_bytes() - before < 2000);
+    CHECK_STR(ask(sql, "ALTER TABLE t ADD b TEXT DEFAULT (CAST(1 AS TEXT) || ' (new)')"), "");
+    CHECK(log_bytes() - before < 4000);
     session_close();
     session_open("once");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE b = '1 (new)'"), "20000");
     CHECK_STR(ask(sql, "SELECT count(*) FROM t WHERE a = 'new'"), "20000");
     session_close();
 }

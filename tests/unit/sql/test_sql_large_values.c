@@ -56,6 +56,7 @@ queries_try(const char *name, bool encrypts, const char *constraint, const char 
         {"SELECT sum(meta ->> 'size') FROM t", "36"},
         {"SELECT sum(\"meta.size\") FROM t", "36"},
         {"SELECT sum(value) FROM kiln_each('t', 'meta.size')", "36"},
+        {"SELECT count(more) AS sizes FROM t WHERE name <> 'sizes'", "8"},
         {"SELECT length(content), name FROM t WHERE last = 7", "1048576|7"},
         {"SELECT sum(length(content)), count(more), min(typeof((more))) FROM t", "8388608|8|blob"},
         {"SELECT sum(more IS NULL), max(length(more)) FROM (SELECT * FROM t)", "0|1048576"}};
@@ -68,6 +69,7 @@ queries_try(const char *name, bool encrypts, const char *constraint, const char 
     session_open(name, encrypts);
     REQUIRE_STR(ask(sql, script), "");
     sqlite3_free(script);
+    REQUIRE_STR(ask(sql, "CREATE VIEW sizes AS SELECT 1"), ""); /* an alias is not this view */
     session_close();
     session_open(name, encrypts);
     const uint64_t before = bytes_read();

@@ -87,6 +87,16 @@ named_columns_need_no_scan(void)
 }
 
 static void
+no_spelling_causes_a_scan(void)
+{
+    start(NULL);
+    CHECK_STR(ask(sql, "SELECT s AS kiln_text FROM t WHERE rowid = 5"), "row-5-end");
+    CHECK_STR(ask(sql, "REPLACE INTO main.t(n, late) VALUES (0, 2) RETURNING late"), "2");
+    CHECK(sql_table_find(sql, "t")->is_partial);
+    finish();
+}
+
+static void
 an_alias_hides_no_column(void)
 {
     start(NULL);
@@ -129,6 +139,6 @@ a_bad_page_fails_only_its_readers(void)
     finish();
 }
 
-TEST_MAIN("sql_named", TEST(named_columns_need_no_scan), TEST(an_alias_hides_no_column),
-          TEST(a_field_of_another_table_is_no_column), TEST(a_listing_has_all_columns),
-          TEST(a_bad_page_fails_only_its_readers))
+TEST_MAIN("sql_named", TEST(named_columns_need_no_scan), TEST(no_spelling_causes_a_scan),
+          TEST(an_alias_hides_no_column), TEST(a_field_of_another_table_is_no_column),
+          TEST(a_listing_has_all_columns), TEST(a_bad_page_fails_only_its_readers))
