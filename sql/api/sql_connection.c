@@ -3,11 +3,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "sql/api/sql_connection.h"
 #include "sql/django/sql_django.h"
 #include "sql/read/sql_forms.h"
 #include "sql/read/sql_rank.h"
 #include "sql/read/sql_shown_times.h"
 #include "sql/read/sql_unconverted.h"
+#include "sql/resolve/sql_origin.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_pooled.h"
 #include "sql/sql_write_internal.h"
 #include "sql/syntax/sql_tree.h"
@@ -141,7 +144,10 @@ options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
 static int
 commit_note(void *session)
 {
-    ((kiln_sql *)session)->views_uncommitted = false;
+    kiln_sql *sql = session;
+
+    if (sql->views_state == SQL_VIEWS_UNCOMMITTED)
+        sql->views_state = SQL_VIEWS_UNCHECKED;
     return 0;
 }
 

@@ -2,9 +2,11 @@
 /* sql/api/sql_partitions.c -- tables with imposed columns; sessions without a database. */
 #include <assert.h>
 
+#include "sql/api/sql_connection.h"
 #include "sql/read/sql_forms.h"
 #include "sql/resolve/sql_functions.h"
-#include "sql/sql_internal.h"
+#include "sql/resolve/sql_origin.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/syntax/sql_tree.h"
 
 static kiln_status
@@ -249,7 +251,7 @@ bare_tables_set(kiln_sql *sql, const struct sql_bare_column *given, size_t count
 static kiln_status
 bare_view_correct(kiln_sql *sql, const char *text)
 {
-    struct sql_token name = sql_token_after(sql_token_after(sql_token_at(text)));
+    const struct sql_token name = sql_head_of(text).name;
     char *corrected = NULL, *drop = NULL;
     sqlite3_stmt *statement = NULL;
     kiln_status rc = sql_comparisons_correct(sql, text, &corrected);
@@ -287,9 +289,7 @@ sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *column
     SQL_TRY(bare_tables_set(sql, columns, count, tables, described));
     for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
         SQL_TRY(bare_view_correct(sql, view + at));
-    sql->keeps_where = keeps_where;
-    rc = sql_comparisons_correct(sql, text, text_out);
-    sql->keeps_where = false;
+    rc = sql_comparisons_correct_with(sql, text, keeps_where, text_out);
 out:
     sqlite3_free((void *)sql->tables);
     sql->tables = NULL;

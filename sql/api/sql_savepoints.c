@@ -8,23 +8,12 @@
  * The names are also kept during kiln_sql_use, where no RELEASE commits.  SQLite reports a savepoint
  * only once a statement writes, but PRAGMA foreign_keys must know of it earlier.
  */
-#include "sql/sql_internal.h"
+#include "sql/api/sql_statement.h"
 
-static struct sql_token
-name_of(const char *text)
-{
-    struct sql_token name = sql_token_at(text);
-
-    while (sql_token_after(name).kind != SQL_END)
-        name = sql_token_after(name);
-    return name;
-}
-
-/* How many savepoints there are up to the newest one that the statement names; 0: none. */
+/* How many savepoints there are up to the newest one with this name; 0: none. */
 static uint32_t
-depth_of(const kiln_sql *sql, const char *text)
+depth_of(const kiln_sql *sql, struct sql_token name)
 {
-    const struct sql_token name = name_of(text);
     uint32_t depth = sql->savepoint_count;
 
     while (depth > 0 && !sql_token_names(name, sql->savepoints[depth - 1]))
@@ -33,42 +22,46 @@ depth_of(const kiln_sql *sql, const char *text)
 }
 
 static bool
-keeps_names(const kiln_sql *sql)
+keeps_names(const kiln_sql_statement *statement)
 {
-    return sql->savepoint_begins || sql->savepoint_count > 0 || sql_is_external(sql);
+    const kiln_sql *sql = statement->sql;
+
+    return statement->is_outermost || sql->savepoint_count > 0 || sql_is_external(sql);
 }
 
 kiln_status
-sql_savepoint_prepare(kiln_sql *sql, const char *text, bool *commits_out)
+sql_savepoint_prepare(kiln_sql_statement *statement, bool *commits_out)
 {
-    const struct sql_token verb = sql_token_at(text);
+    const struct sql_head *head = &statement->head;
+    kiln_sql *sql = statement->sql;
 
-    sql->savepoint_begins = sqlite3_get_autocommit(sql->sqlite) != 0;
-    if (sql->savepoint_begins)
+    statement->is_outermost = sqlite3_get_autocommit(sql->sqlite) != 0;
+    if (statement->is_outermost)
         sql->savepoint_count = 0;
     *commits_out =
-        !sql_is_external(sql) && sql_token_is(verb, "RELEASE") && depth_of(sql, text) == 1;
-    if (!sql_token_is(verb, "SAVEPOINT") || !keeps_names(sql))
+        !sql_is_external(sql) && head->verb == HEAD_RELEASE && depth_of(sql, head->name) == 1;
+    if (head->verb != HEAD_SAVEPOINT || !keeps_names(statement))
         return KILN_OK;
     return sql_grow(sql, &sql->savepoints, sizeof(*sql->savepoints), sql->savepoint_count,
                     &sql->savepoint_capacity);
 }
 
 void
-sql_savepoint_note(kiln_sql *sql, const char *text)
+sql_savepoint_note(const kiln_sql_statement *statement)
 {
-    const struct sql_token verb = sql_token_at(text);
+    const struct sql_head *head = &statement->head;
+    kiln_sql *sql = statement->sql;
 
-    if (!sql_token_is(verb, "SAVEPOINT")) {
-        const uint32_t depth = depth_of(sql, text);
+    if (head->verb != HEAD_SAVEPOINT) {
+        const uint32_t depth = depth_of(sql, head->name);
 
         if (depth > 0)
-            sql->savepoint_count = depth - sql_token_is(verb, "RELEASE");
-    } else if (keeps_names(sql)) {
+            sql->savepoint_count = depth - (head->verb == HEAD_RELEASE);
+    } else if (keeps_names(statement)) {
         SQL_ASSERT(sql->savepoint_count < sql->savepoint_capacity);
         char *name = sql->savepoints[sql->savepoint_count++];
 
-        if (!sql_token_name(name_of(text), name)) /* too long: the commit checks the keys */
+        if (!sql_token_name(head->name, name)) /* too long: the commit checks the keys */
             name[0] = '\0';
     }
 }

@@ -26,13 +26,15 @@ struct kiln_sql_statement {
     char **names;              /* of the parameters, if `write` has several parts */
     struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
-    char *flat; /* the query without its views (sql_flatten.h), or NULL */
+    struct sql_head head; /* of the text */
+    char *flat;           /* the query without its views (sql_flatten.h), or NULL */
     enum kind kind;
     enum state state;
     bool is_query, changes_rows, bound, keeps_instants;
     bool may_convert;     /* a parameter is compared with a BOOLEAN, and is not converted ... */
     bool converts;        /* ... until a run has given it 'true' or 'false' */
     bool names_savepoint; /* it is SAVEPOINT, RELEASE or ROLLBACK TO */
+    bool is_outermost;    /* the run of such a statement has begun outside a transaction */
     bool changes_state;   /* it may change the session's kiln_sql_state */
     kiln_shapes shapes;   /* of the run */
     struct sql_tags tags; /* likewise */
@@ -48,5 +50,9 @@ struct kiln_sql_statement {
 
 struct sql_direct *sql_statement_direct_new(const kiln_sql_statement *statement);
 kiln_status sql_statement_compile(kiln_sql_statement *statement);
+
+/* Before SAVEPOINT, RELEASE or ROLLBACK TO runs, and after it has succeeded. */
+kiln_status sql_savepoint_prepare(kiln_sql_statement *statement, bool *commits_out);
+void sql_savepoint_note(const kiln_sql_statement *statement);
 
 #endif

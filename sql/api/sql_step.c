@@ -4,6 +4,7 @@
 #include "sql/api/sql_state.h"
 #include "sql/api/sql_statement.h"
 #include "sql/catalog/sql_named.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/sql_pooled.h"
 
 enum { BATCH_ROWS_DEFAULT = 1024, BATCH_BYTES_MAX = 1 << 20, COMPILES_MAX = 50 };
@@ -142,11 +143,13 @@ out:
 static bool
 needs_schema_check(const kiln_sql *sql, const kiln_sql_statement *statement)
 {
-    if (sql_is_external(sql) || sql->defined) /* a definition may have been rolled back */
+    if (sql_is_external(sql) || sql->join_state == SQL_JOIN_DEFINED)
+        return true; /* a definition may have been rolled back */
+    if (sql_has_seen(sql, SQL_SEEN_VIEW) ||
+        statement->original != NULL) /* the latter is a corrected text */
         return true;
-    if (sql->has_views || statement->original != NULL) /* the latter is a corrected text */
-        return true;
-    return sql_has_temp_names(sql) && !sql->stamp_known; /* a temporary table may now hide a name */
+    return sql_has_seen(sql, SQL_SEEN_TEMP) &&
+           !sql->stamp_known; /* a temporary table may now hide a name */
 }
 
 static kiln_status
@@ -192,10 +195,9 @@ run_begin(kiln_sql_statement *statement)
     }
     if (statement->is_query && is_outdated(statement))
         SQL_TRY(query_renew(statement));
-    bool commits =
-        statement->kind == END && !sql_token_is(sql_token_at(statement->text), "ROLLBACK");
+    bool commits = statement->head.verb == HEAD_COMMIT;
     if (statement->names_savepoint)
-        SQL_TRY(sql_savepoint_prepare(sql, statement->text, &commits));
+        SQL_TRY(sql_savepoint_prepare(statement, &commits));
     if (commits)
         rc = sql_deferred_check(sql); /* as in SQLite, a failure leaves the transaction open */
 out:
@@ -218,9 +220,9 @@ ddl_step(kiln_sql_statement *statement)
     if (untrusted)
         kiln_interrupt_set(ddl_interrupted, sql);
     kiln_status rc =
-        sql_is_reindex_or_analyze(statement->text)
-            ? sql_reindex_or_analyze(sql, statement->text)
-            : sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count);
+        sql_head_defines(&statement->head)
+            ? sql_ddl(sql, statement->text, statement->arguments, statement->parameter_count)
+            : sql_reindex_or_analyze(sql, &statement->head);
     if (untrusted)
         kiln_interrupt_set(NULL, NULL);
     if (rc == KILN_CANCELED && sql_poll(sql, 0, 0) == KILN_TIMEOUT)
@@ -235,7 +237,7 @@ begin_finish(kiln_sql_statement *statement)
     kiln_sql *sql = statement->sql;
     kiln_status rc = KILN_OK;
 
-    sql->no_base = true;
+    sql_join_move(sql, SQL_JOIN_APART, SQL_JOIN_BEGUN);
     sql->savepoint_count = 0;
     if (statement->kind == BEGIN_IMMEDIATE) {
         SQL_TRY(sql_join(sql));
@@ -260,10 +262,10 @@ run_end(kiln_sql_statement *statement, int code, bool was_joined)
 
     sqlite3_reset(statement->compiled);
     /* After a RELEASE whose commit has failed, SQLite stays inside an empty transaction. */
-    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql->joined)
+    if (rc != KILN_OK && statement->names_savepoint && was_joined && !sql_is_joined(sql))
         (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
     if (rc == KILN_OK && statement->names_savepoint)
-        sql_savepoint_note(sql, statement->text);
+        sql_savepoint_note(statement);
     if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
         rc = begin_finish(statement);
     if (rc == KILN_INVALID) /* it may have been compiled again */
@@ -347,7 +349,7 @@ static kiln_status
 row_step(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
-    bool first = statement->state == READY, joined = sql->joined;
+    bool first = statement->state == READY, joined = sql_is_joined(sql);
     int code = SQLITE_DONE;
     kiln_status rc = KILN_OK;
 
@@ -375,7 +377,7 @@ row_step(kiln_sql_statement *statement)
     if (statement->kind == DDL) {
         rc = ddl_step(statement);
     } else if (statement->kind == SETTING) {
-        rc = sql_pragma_set(sql, statement->text);
+        rc = sql_pragma_set(sql, &statement->head);
     } else if (statement->write != NULL) {
         rc = write_run(statement);
         code = rc == KILN_OK && returned_next(statement) ? SQLITE_ROW : SQLITE_DONE;
@@ -390,14 +392,15 @@ row_step(kiln_sql_statement *statement)
     if (first && rc == KILN_OK)
         direct_renew(statement);
     if (first && rc == KILN_OK && statement->changes_state)
-        rc = sql_state_note(sql, statement->text);
+        rc = sql_state_note(sql, &statement->head);
     if (code == SQLITE_ROW && rc == KILN_OK)
         return KILN_OK;
 out:
     statement->state = FINISHED;
     if (rc != KILN_OK)
         sql_idle(sql);
-    sql->no_base &= !sqlite3_get_autocommit(sql->sqlite);
+    if (sqlite3_get_autocommit(sql->sqlite))
+        sql_join_move(sql, SQL_JOIN_BEGUN, SQL_JOIN_APART);
     if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
         return KILN_INVALID;
     return rc == KILN_OK ? KILN_NOTFOUND : rc;

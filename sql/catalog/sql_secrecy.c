@@ -5,7 +5,7 @@
  * SQLite ignores SQLCipher's statements.  And the VFS of a program's own connection cannot be
  * replaced with that of sql_temp.c, so its temporary data must stay in memory.
  */
-#include "sql/sql_internal.h"
+#include "sql/catalog/sql_catalog.h"
 
 enum { TEMP_STORE_MEMORY = 2 };
 
@@ -47,8 +47,6 @@ sql_attach_key_check(kiln_sql *sql, const char *text)
     struct sql_token at = sql_token_at(text), previous = at;
     bool has_key = false;
 
-    if (!sql_token_is(at, "ATTACH"))
-        return KILN_OK;
     for (; at.kind != SQL_END; previous = at, at = sql_token_skip(at)) {
         struct sql_token value = sql_token_after(at);
         bool is_empty =
@@ -75,7 +73,7 @@ temp_is_in_memory(kiln_sql *sql)
 kiln_status
 sql_temp_store_check(kiln_sql *sql)
 {
-    if (!sql->needs_temp_in_memory || temp_is_in_memory(sql))
+    if (!sql_has_seen(sql, SQL_SEEN_ENCRYPTION) || temp_is_in_memory(sql))
         return KILN_OK;
     return sql_fail(sql, KILN_STATE,
                     "the database is encrypted, but this connection would write temporary data "
@@ -86,7 +84,7 @@ sql_temp_store_check(kiln_sql *sql)
 kiln_status
 sql_temp_store_set(kiln_sql *sql)
 {
-    sql->needs_temp_in_memory = true;
+    sql->seen |= SQL_SEEN_ENCRYPTION;
     if (sql_ask(sql, "SELECT sqlite_compileoption_used('TEMP_STORE=0')") > 0)
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "the database is encrypted, but this SQLite was built to write temporary "

@@ -14,8 +14,11 @@
  * - Comparisons with a program's function that may be random call it only once (sql_varying.c).
  * - Comparisons of indexed expressions get hints (sql_index_use.h).
  */
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/read/sql_index_use.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/resolve/sql_functions.h"
+#include "sql/resolve/sql_origin.h"
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_first_rows.h"
 #include "sql/rewrite/sql_joins.h"
@@ -31,18 +34,19 @@ is_in_other_schema(const struct sql_source *source)
     return source->schema.size > 0 && !sql_token_names(source->schema, "main");
 }
 
+/* Is it a write in the body of a CREATE TRIGGER?  Of the other statements, only that has a name. */
+static bool
+is_step(const struct sql_node *node)
+{
+    return sql_node_writes(node) && node->parent->kind == TREE_OTHER && node->parent->name.size > 0;
+}
+
 /* SQLite refuses a schema before the target of a write in a trigger.  It needs none unless an
  * attached table has the same name. */
 static bool
 must_stay_bare(kiln_sql *sql, const struct sql_source *source)
 {
-    const struct sql_node *top = source->node;
-
-    if (top->parent->kind == TREE_FROM || top->parent->kind == TREE_IN)
-        return false;
-    while (top->parent != NULL)
-        top = top->parent;
-    return sql_token_defines(sql_token_at(top->span.text)) &&
+    return is_step(source->node->parent) &&
            sqlite3_table_column_metadata(sql->sqlite, NULL, source->table->name, NULL, NULL, NULL,
                                          NULL, NULL, NULL) != SQLITE_OK;
 }
@@ -58,36 +62,32 @@ is_limited_join(const struct sql_node *update)
 
 /* Is this part of a SET inside the arguments of an aggregate? */
 static bool
-is_in_aggregate(const struct sql_node *value)
+is_in_aggregate(kiln_sql *sql, const struct sql_node *value)
 {
-    while (value->kind != TREE_SET && !sql_node_aggregates(value))
+    while (value->kind != TREE_SET && !sql_call_aggregates(sql, value))
         value = value->parent;
-    SQL_EACH_CHILD (child, value)
-        if (sql_node_aggregates(child))
-            return false;
-    return value->kind == TREE_CALL;
+    return value->kind != TREE_SET && sql_node_child(value, TREE_WINDOW) == NULL;
 }
 
 /* Does it have an aggregate, and a column outside of those? */
 static bool
-has_bare_column(const struct sql_node *set)
+has_bare_column(kiln_sql *sql, const struct sql_node *set)
 {
-    if (!sql_node_aggregates(set))
+    if (!sql_node_aggregates(sql, set))
         return false;
     SQL_EACH_NODE (column, set, TREE_BIT(TREE_COLUMN))
-        if (!is_in_aggregate(column))
+        if (!is_in_aggregate(sql, column))
             return true;
     return false;
 }
 
 /* Does a trigger of SQLite's own run this UPDATE?  sql_write_may_aggregate could not tell. */
 static bool
-is_aggregating_step(const struct sql_node *update)
+is_aggregating_step(kiln_sql *sql, const struct sql_node *update)
 {
-    return update->kind == TREE_UPDATE && update->parent->kind == TREE_OTHER &&
-           sql_token_defines(sql_token_at(update->parent->span.text)) &&
+    return update->kind == TREE_UPDATE && is_step(update) &&
            sql_node_child(update, TREE_FROM) != NULL &&
-           has_bare_column(sql_node_child(update, TREE_SET));
+           has_bare_column(sql, sql_node_child(update, TREE_SET));
 }
 
 static kiln_status
@@ -108,14 +108,16 @@ source_correct(kiln_sql *sql, const struct sql_source *source, struct sql_edits 
         return sql_fail(sql, KILN_INVALID,
                         "an UPDATE with FROM cannot have a LIMIT or an ORDER BY; "
                         "select the keys in a subquery");
-    if (is_aggregating_step(source->node->parent))
+    if (is_aggregating_step(sql, source->node->parent))
         return sql_fail(sql, KILN_UNSUPPORTED,
                         "a temporary trigger cannot have a column beside an aggregate in the SET "
                         "of an UPDATE with FROM; write the aggregate in a subquery");
-    if (source->schema.size == 0 && sql_has_attached(sql) && !must_stay_bare(sql, source))
+    if (source->schema.size == 0 && sql_has_seen(sql, SQL_SEEN_ATTACHED) &&
+        !must_stay_bare(sql, source))
         sql_edit_replace(edits, (struct sql_span){source->name.text, source->name.text},
                          sqlite3_mprintf(" main."));
-    sql->has_index_hints |= indexed != NULL;
+    if (indexed != NULL)
+        sql->seen |= SQL_SEEN_INDEX_HINT;
     if (indexed == NULL || indexed->negated)
         return KILN_OK;
     (void)sql_token_name(indexed->name, other);
@@ -186,8 +188,7 @@ hinted_compile(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt 
     sqlite3_stmt *statement = NULL;
     char *hinted = NULL;
 
-    bool replaces = !sql_token_defines(sql_token_at(text)) &&
-                    sql_hints_add(sql, text, is_outermost, &hinted) == KILN_OK && hinted != NULL &&
+    bool replaces = sql_hints_add(sql, text, is_outermost, &hinted) == KILN_OK && hinted != NULL &&
                     text_compile(sql, hinted, &statement) == KILN_OK;
     sqlite3_finalize(replaces ? *statement_inout : statement);
     *statement_inout = replaces ? statement : *statement_inout;
@@ -223,6 +224,7 @@ static kiln_status
 prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **statement_out)
 {
     uint64_t converting_plans = sql->converting_plans, keyed_plans = sql->keyed_plans;
+    const bool defines = sql_token_defines(sql_token_at(text));
     char *first = NULL, *tuned = NULL, *second = NULL;
     kiln_status rc;
 
@@ -237,16 +239,16 @@ prepare(kiln_sql *sql, const char *text, bool is_outermost, sqlite3_stmt **state
         SQL_TRY(correct(sql, sql_stars_drop, text, &first));
     text = first != NULL ? first : text;
     SQL_TRY(text_compile(sql, text, statement_out));
-    if (is_short && sql->owns_sqlite && !sql_token_defines(sql_token_at(text)))
+    if (is_short && sql->owns_sqlite && !defines)
         tuned_compile(sql, &text, &tuned, statement_out);
     if (is_short)
         rc = correct(sql, sql_partial_correct, text, &second);
     if (rc == KILN_OK)
         rc = correct(sql, sql_varying_correct, text, &second);
-    if (rc == KILN_OK && (sql->converting_plans != converting_plans || sql_has_origin_note(text) ||
-                          sql_token_defines(sql_token_at(text))))
+    if (rc == KILN_OK &&
+        (sql->converting_plans != converting_plans || sql_has_origin_note(text) || defines))
         rc = correct(sql, sql_comparisons_correct, text, &second);
-    if (rc == KILN_OK && is_short && sql->keyed_plans != keyed_plans &&
+    if (rc == KILN_OK && is_short && !defines && sql->keyed_plans != keyed_plans &&
         hinted_compile(sql, second != NULL ? second : text, is_outermost, statement_out))
         goto out;
     if (rc != KILN_OK || second != NULL) {

@@ -7,6 +7,7 @@
  */
 #include "kiln_monitor.h"
 #include "sql/resolve/sql_allowed.h"
+#include "sql/schema/sql_ddl.h"
 #include "sql/schema/sql_statistics.h"
 #include "sql/schema/sql_vacuum.h"
 #include "sql/syntax/sql_pragma_value.h"
@@ -136,7 +137,8 @@ index_fill(struct sql_scan *scan)
 {
     const char *name = scan->argument != NULL ? scan->argument : "";
     kiln_sql *sql = scan->sql;
-    bool may_be_hidden = scan->schema == NULL && sql->owns_sqlite && sql_has_temp_names(sql);
+    bool may_be_hidden =
+        scan->schema == NULL && sql->owns_sqlite && sql_has_seen(sql, SQL_SEEN_TEMP);
     bool is_done = false;
     char table[SQL_NAME_BYTES];
     kiln_index_info index;
@@ -248,7 +250,7 @@ out:
 static kiln_status
 dialect_fill(struct sql_scan *scan)
 {
-    kiln_datum value = sql_integer_datum(scan->sql->sqlite_defaults);
+    kiln_datum value = sql_integer_datum(scan->sql->settings.sqlite_defaults);
 
     return sql_rows_add(scan->sql, scan->rows, &value, 1);
 }
@@ -331,34 +333,15 @@ struct pragma {
     bool has_value, well_formed;
 };
 
-/* False if the text is no PRAGMA. */
-static bool
-pragma_read(const char *text, struct pragma *pragma)
+static struct pragma
+pragma_of_head(kiln_sql *sql, const struct sql_head *head)
 {
-    struct sql_token at = sql_token_at(text);
+    struct pragma pragma = {.sql = sql, .has_value = head->has_value};
 
-    if (!sql_token_is(at, "PRAGMA"))
-        return false;
-    at = sql_token_after(at);
-    pragma->schema[0] = pragma->value[0] = '\0';
-    if (sql_token_is(sql_token_after(at), ".")) {
-        (void)sql_token_name(at, pragma->schema);
-        at = sql_token_after(sql_token_after(at));
-    }
-    pragma->well_formed = sql_token_name(at, pragma->name);
-    at = sql_token_after(at);
-    bool enclosed = sql_token_is(at, "(");
-    pragma->has_value = enclosed || sql_token_is(at, "=");
-    if (pragma->has_value) {
-        struct sql_span value;
-
-        pragma->well_formed &= sql_pragma_value_read(at, pragma->value, &value);
-        at = sql_token_at(value.end);
-        pragma->well_formed &= !enclosed || sql_token_is(at, ")");
-        at = enclosed ? sql_token_after(at) : at;
-    }
-    pragma->well_formed &= at.kind == SQL_END;
-    return true;
+    (void)sql_token_name(head->schema, pragma.schema);
+    pragma.well_formed = sql_token_name(head->name, pragma.name) && head->is_whole;
+    sql_pragma_value(head, pragma.value);
+    return pragma;
 }
 
 static bool
@@ -387,11 +370,13 @@ is_stored(const struct pragma *pragma)
 }
 
 bool
-sql_pragma_writes(const char *text)
+sql_pragma_writes(const struct sql_head *head)
 {
-    struct pragma pragma;
+    if (head->verb != HEAD_PRAGMA || !head->has_value)
+        return false;
+    const struct pragma pragma = pragma_of_head(NULL, head);
 
-    return pragma_read(text, &pragma) && pragma.has_value && is_stored(&pragma);
+    return is_stored(&pragma);
 }
 
 static const struct sql_listing *
@@ -432,20 +417,19 @@ is_setting(const struct pragma *pragma, const struct sql_listing *listing)
 }
 
 kiln_status
-sql_pragma_route(kiln_sql *sql, char **text_inout, bool *sets_out)
+sql_pragma_route(kiln_sql *sql, const struct sql_head *head, char **text_inout, bool *sets_out)
 {
-    struct sql_token first = sql_token_at(*text_inout);
-    struct pragma pragma;
-
-    *sets_out = sql_vacuum_is(*text_inout);
-    if (sql_token_is(first, "VACUUM"))
-        return sql_vacuum_check(sql, *text_inout);
-    if (sql_token_is(first, "ANALYZE") && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
+    *sets_out = sql_vacuum_is(head);
+    if (head->verb == HEAD_VACUUM)
+        return sql_vacuum_check(sql, head);
+    if (head->verb == HEAD_ANALYZE && (sql->options.flags & KILN_SQL_UNTRUSTED) != 0) {
         sqlite3_free(*text_inout); /* kiln keeps no statistics, and there is no other table */
         return sql_copy(sql, "PRAGMA writable_schema = OFF", text_inout);
     }
-    if (!pragma_read(*text_inout, &pragma))
-        return sql_attach_key_check(sql, *text_inout);
+    if (head->verb != HEAD_PRAGMA)
+        return head->verb == HEAD_ATTACH ? sql_attach_key_check(sql, *text_inout) : KILN_OK;
+    const struct pragma pragma = pragma_of_head(sql, head);
+
     if (sql_has_file_defaults(sql) && pragma.well_formed && is_about_kiln(&pragma) &&
         sql_file_pragma_query(pragma.name) != NULL) {
         sqlite3_free(*text_inout);
@@ -494,11 +478,11 @@ dialect_set(const struct pragma *pragma)
     for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
         if (sqlite3_stricmp(pragma->value, words[i]) != 0)
             continue;
-        sql->sqlite_defaults = i % 2 != 0;
+        sql->settings.sqlite_defaults = i % 2 != 0;
         if (sql->owns_sqlite)
-            sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML, (int)sql->sqlite_defaults,
-                              NULL);
-        sql_references_choose(sql, sql->foreign_keys);
+            sqlite3_db_config(sql->sqlite, SQLITE_DBCONFIG_DQS_DML,
+                              (int)sql->settings.sqlite_defaults, NULL);
+        sql_references_choose(sql, sql->settings.foreign_keys);
         return KILN_OK;
     }
     return sql_fail(sql, KILN_INVALID, "PRAGMA %s is ON or OFF, not %s", pragma->name,
@@ -508,7 +492,7 @@ dialect_set(const struct pragma *pragma)
 bool
 sql_has_file_defaults(const kiln_sql *sql)
 {
-    return sql->sqlite_defaults && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0 &&
+    return sql->settings.sqlite_defaults && (sql->options.flags & KILN_SQL_UNTRUSTED) == 0 &&
            sql->remote == NULL;
 }
 
@@ -522,9 +506,9 @@ synchronous_set(kiln_sql *sql, const char *text)
     if (rc == KILN_OK) {
         const int level = sql_ask(sql, "PRAGMA synchronous");
 
-        sql->syncing = level >= FULL ? SQL_SYNCS_FULLY : SQL_SYNCS_AS_OPENED;
+        sql->settings.syncing = level >= FULL ? SQL_SYNCS_FULLY : SQL_SYNCS_AS_OPENED;
         if (sql_has_file_defaults(sql) && level >= 0 && level < FULL)
-            sql->syncing = SQL_SYNCS_RARELY;
+            sql->settings.syncing = SQL_SYNCS_RARELY;
     }
     return rc;
 }
@@ -532,12 +516,13 @@ synchronous_set(kiln_sql *sql, const char *text)
 kiln_status
 sql_references_switch(kiln_sql *sql, const char *statement)
 {
-    struct pragma pragma = {.sql = sql};
+    const struct sql_head head = sql_head_of(statement);
     kiln_status rc;
 
-    if (sqlite3_get_autocommit(sql->sqlite) || !pragma_read(statement, &pragma) ||
-        !pragma.has_value || !is_named(&pragma, "foreign_keys"))
+    if (sqlite3_get_autocommit(sql->sqlite) || !head.has_value ||
+        !sql_token_names(head.name, "foreign_keys"))
         return KILN_OK;
+    const struct pragma pragma = pragma_of_head(sql, &head);
     const bool enforces = sql_pragma_is_on(pragma.value);
 
     SQL_TRY(sql_deferred_check(sql));
@@ -548,21 +533,22 @@ out:
 
 /* SQLite ignores PRAGMA foreign_keys inside BEGIN.  The BEGIN of kiln_sql_use is not the user's. */
 kiln_status
-sql_pragma_set(kiln_sql *sql, const char *text)
+sql_pragma_set(kiln_sql *sql, const struct sql_head *head)
 {
-    struct pragma pragma = {.sql = sql};
+    struct pragma pragma = pragma_of_head(sql, head);
+    const char *text = head->first.text;
     kiln_status rc;
 
-    if (sql_vacuum_is(text))
+    if (head->verb == HEAD_VACUUM)
         return sql_vacuum(sql);
-    if (pragma_read(text, &pragma) && is_stored(&pragma))
+    if (is_stored(&pragma))
         return sql_atomically(sql, number_store, &pragma);
     if (is_dialect(&pragma))
         return dialect_set(&pragma);
     if (is_named(&pragma, "synchronous"))
         return synchronous_set(sql, text);
     if (is_named(&pragma, "auto_vacuum"))
-        sql->omits_free_pages =
+        sql->settings.omits_free_pages =
             sql_pragma_integer(pragma.value) == 1 || sqlite3_stricmp(pragma.value, "FULL") == 0;
     if (!is_named(&pragma, "foreign_keys")) /* a property */
         return KILN_OK;

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_schema_internal.h"
 
 #define NOTE_START " /*kiln$written "
@@ -150,7 +151,7 @@ object_renew(kiln_sql *sql, struct object *object, bool corrects, bool *drops_in
                                                object->name, object->stored));
         goto out;
     }
-    sql->views_uncommitted = true;
+    sql->views_state = SQL_VIEWS_UNCOMMITTED;
     *drops_inout |= is_view;
     SQL_TRY(sql_run_owned(
         sql, sql->sqlite,
@@ -164,7 +165,7 @@ out:
     return rc;
 }
 
-/* SQLite's text has two words before the name.  The views come first. */
+/* The views come first. */
 static kiln_status
 objects_renew(kiln_sql *sql, bool corrects)
 {
@@ -180,8 +181,7 @@ objects_renew(kiln_sql *sql, bool corrects)
     rc = sql_rows_collect(sql, &rows, list);
     for (size_t i = 0; i < rows.count && rc == KILN_OK; i += WIDTH) {
         const kiln_datum *row = rows.values + i;
-        const struct sql_token name =
-            sql_token_after(sql_token_after(sql_token_at(row[TEXT].data)));
+        const struct sql_token name = sql_head_of(row[TEXT].data).name;
         struct object object = {
             .type = row[TYPE].data, .name = row[NAME].data, .stored = name.text + name.size};
 
@@ -211,6 +211,6 @@ sql_temp_objects_restore(kiln_sql *sql)
 void
 sql_temp_objects_doubt(kiln_sql *sql)
 {
-    sql->has_views = sql->views_uncommitted = true;
-    sql->views_known = false;
+    sql->seen |= SQL_SEEN_VIEW;
+    sql->views_state = SQL_VIEWS_UNCOMMITTED;
 }

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "sql/sql_internal.h"
+#include "sql/base/sql_errors.h"
 
 enum { INTEGER_DIGITS_MAX = 18 };
 
@@ -67,6 +67,17 @@ sql_tree_try(kiln_sql *sql, const char *text)
         sql != NULL ? tree_share(sql, text, &tree) : sql_tree_parse(sql_span_of(text), &tree);
 
     if (rc == KILN_OK && tree->is_whole)
+        return tree;
+    sql_tree_release(tree);
+    return NULL;
+}
+
+struct sql_tree *
+sql_value_try(struct sql_span text)
+{
+    struct sql_tree *tree;
+
+    if (sql_tree_parse_value(text, &tree) == KILN_OK && tree->is_whole)
         return tree;
     sql_tree_release(tree);
     return NULL;
@@ -136,6 +147,14 @@ sql_node_bare(const struct sql_node *node)
     return node;
 }
 
+const struct sql_node *
+sql_node_uncollated(const struct sql_node *node)
+{
+    while (node->kind == TREE_PARENS || node->kind == TREE_COLLATE)
+        node = node->first;
+    return node;
+}
+
 uint32_t
 sql_node_place(const struct sql_node *node)
 {
@@ -183,28 +202,27 @@ sql_node_calls(const struct sql_node *node, const char *const *names)
 }
 
 bool
-sql_node_aggregates(const struct sql_node *top)
+sql_value_may_name(const char *text, const char *column)
 {
-    static const char *const aggregates[] = {"count",
-                                             "sum",
-                                             "total",
-                                             "avg",
-                                             "group_concat",
-                                             "json_group_array",
-                                             "json_group_object",
-                                             "string_agg",
-                                             NULL};
-    static const char *const extremes[] = {"min", "max", NULL};
-    const struct sql_node *at = top;
+    struct sql_tree *tree = sql_value_try(sql_span_of(text));
+    bool names = false;
 
-    while (at != NULL) {
-        if (at->kind == TREE_WINDOW || sql_node_calls(at, aggregates))
-            return true;
-        if (sql_node_calls(at, extremes) && at->count == 1)
-            return true;
-        at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(top, at);
-    }
-    return false;
+    if (tree == NULL)
+        return true;
+    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_COLUMN))
+        names |= sql_token_names(at->name, column);
+    sql_tree_release(tree);
+    return names;
+}
+
+bool
+sql_value_may_have(const char *text, uint64_t kinds)
+{
+    struct sql_tree *tree = sql_value_try(sql_span_of(text));
+    const bool may = tree == NULL || (tree->root->kinds & kinds) != 0;
+
+    sql_tree_release(tree);
+    return may;
 }
 
 const struct sql_node *
@@ -263,6 +281,15 @@ sql_node_names_source(const struct sql_node *top, struct sql_token name)
         if (at->parent->kind != TREE_INSERT && at->parent->kind != TREE_IN &&
             (sql_tokens_name_alike(at->name, name) ||
              sql_tokens_name_alike(sql_source_name(at), name)))
+            return true;
+    return false;
+}
+
+bool
+sql_tree_has_common(const struct sql_tree *tree, struct sql_token name)
+{
+    SQL_EACH_NODE (common, tree->root, TREE_BIT(TREE_COMMON))
+        if (sql_tokens_name_alike(common->name, name))
             return true;
     return false;
 }

@@ -32,7 +32,7 @@ enum sql_kind {
     TREE_PARENS,  /* value */
     TREE_ROW,     /* values; also the list of an IN, or the arguments of a table */
     TREE_CALL,    /* values [ORDER] [FILTER] [WINDOW] */
-    TREE_CAST,    /* value */
+    TREE_CAST,    /* value; the qualifier is the type */
     TREE_CASE,    /* [value] WHEN... [ELSE] */
     TREE_COLLATE, /* value */
     TREE_PREFIX,  /* value; the name is +, - or ~ */
@@ -51,7 +51,7 @@ enum sql_kind {
     TREE_WHEN,   /* value value */
     TREE_ELSE,   /* value */
     TREE_FILTER, /* value */
-    TREE_WINDOW, /* values [ORDER] */
+    TREE_WINDOW, /* values [ORDER]; the qualifier is the name that it defines */
     TREE_WITH,   /* COMMON... */
     TREE_COMMON, /* [NAMES] QUERY */
     TREE_NAMES,  /* NAME... */
@@ -80,14 +80,15 @@ enum sql_kind {
     TREE_ASSIGNMENT, /* NAME or NAMES, and a value */
     TREE_ITEM,       /* CONSTRAINT...; a column has a name, and its type as the qualifier */
     TREE_CONSTRAINT, /* [ORDER of its columns, or its expression]; see enum sql_constraint */
-    TREE_OTHER,      /* another statement, with the children that struct sql_ddl_head lists */
+    TREE_OTHER,      /* another statement, with the children that struct sql_head lists */
     TREE_SCRIPT,     /* statements */
     TREE_KINDS
 };
 #define TREE_BIT(kind) (UINT64_C(1) << (kind))
 
 enum { TREE_LEFT = 1, TREE_RIGHT = 2, TREE_NATURAL = 4 }; /* a FULL JOIN has the first two */
-enum { TREE_MERGES = 1 }; /* a SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT */
+/* A SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT.  Its name is that word. */
+enum { TREE_MERGES = 1 };
 enum { TREE_MATERIALIZED = 1 }; /* of a COMMON */
 enum { TREE_DESCENDING = 1, TREE_NULLS_FIRST = 2, TREE_NULLS_LAST = 4 };
 
@@ -132,8 +133,20 @@ struct sql_node {
     struct sql_node *parent, *first, *last, *next;
 };
 
+/* WITH does not count as a verb.  REPLACE is an INSERT, VALUES a QUERY, and END a COMMIT.  Callers
+ * test for ranges of writes, of definitions, and of ROLLBACK to RELEASE. */
+/* clang-format off */
+enum sql_head_verb {
+    HEAD_NONE, HEAD_OTHER, HEAD_EXPLAIN, HEAD_QUERY, HEAD_INSERT, HEAD_UPDATE, HEAD_DELETE,
+    HEAD_CREATE, HEAD_DROP, HEAD_ALTER, HEAD_REINDEX, HEAD_ANALYZE,
+    HEAD_BEGIN, HEAD_COMMIT, HEAD_ROLLBACK, HEAD_ROLLBACK_TO, HEAD_SAVEPOINT, HEAD_RELEASE,
+    HEAD_PRAGMA, HEAD_ATTACH, HEAD_DETACH, HEAD_VACUUM
+};
+/* clang-format on */
+
 /*
- * The beginning of a CREATE, DROP or ALTER.  The children of its node are:
+ * The *head* of a statement is its verb, with the options and the name that follow that.  The name
+ * is that of an object, a savepoint or a pragma.  The node of a definition has these children:
  *   CREATE TABLE    ITEM..., or a QUERY
  *   CREATE INDEX    ORDER [WHERE]
  *   CREATE VIEW     [NAMES] QUERY
@@ -141,8 +154,9 @@ struct sql_node {
  *   ALTER TABLE     the ITEM that it adds, or the constraint that it drops
  * Only sql_tree_parse_definition gives the ITEMs, those of an index, and the NAMES after OF.
  */
-struct sql_ddl_head {
-    enum sql_ddl_verb { SQL_NO_DDL, SQL_CREATE, SQL_DROP, SQL_ALTER } verb;
+struct sql_head {
+    enum sql_head_verb verb;
+    struct sql_token first;
     enum sql_ddl_object {
         SQL_DDL_TABLE,
         SQL_DDL_VIRTUAL_TABLE,
@@ -150,10 +164,13 @@ struct sql_ddl_head {
         SQL_DDL_VIEW,
         SQL_DDL_TRIGGER
     } object;
-    bool is_whole;
+    bool is_whole; /* a PRAGMA, VACUUM, REINDEX or ANALYZE must also end after it */
     bool is_temporary, is_unique, is_conditional;
+    bool takes_lock;                      /* BEGIN IMMEDIATE or EXCLUSIVE */
+    bool has_value;                       /* a PRAGMA has "=" or "(" */
+    struct sql_token sign, value;         /* after that; the size of the sign may be 0 */
     struct sql_token schema, name;        /* size 0: absent */
-    struct sql_token rest;                /* the token after the name */
+    struct sql_token rest;                /* the token after the name, or else after the verb */
     struct sql_token table_schema, table; /* after ON; without that, the table is the name */
     bool is_strict, without_rowid;
     enum sql_timing timing; /* of a trigger, as the next two */
@@ -163,7 +180,7 @@ struct sql_ddl_head {
 
 struct sql_tree {
     struct sql_node *root;
-    struct sql_ddl_head head; /* of the first statement */
+    struct sql_head head; /* of the first statement, if that is a definition */
     bool is_whole;
     struct sql_token stray; /* the first token outside the grammar, if it is not whole */
     uint8_t joins;          /* the bits of all sources */
@@ -178,7 +195,9 @@ kiln_status sql_tree_parse(struct sql_span text, struct sql_tree **tree_out);
 kiln_status sql_tree_parse_definition(struct sql_span text, struct sql_tree **tree_out);
 /* The same for an expression, which is the only child of the root. */
 kiln_status sql_tree_parse_value(struct sql_span text, struct sql_tree **tree_out);
-/* Gives the session the message for a result of those. */
+/* The head of the first statement that is not empty.  It cannot fail, and points into the text. */
+struct sql_head sql_head_of(const char *text);
+/* Gives the session the message for the result of a parse. */
 kiln_status sql_tree_status(kiln_sql *sql, kiln_status status);
 /* Returns KILN_INVALID, with SQLite's words for a token outside the grammar. */
 kiln_status sql_syntax_fail(kiln_sql *sql, struct sql_token at);
@@ -187,6 +206,8 @@ kiln_status sql_tree_take(kiln_sql *sql, const char *text, struct sql_tree **tre
 /* For a reader that can assume the worst: NULL unless there is a whole tree.  Without a session,
  * the text is always parsed. */
 struct sql_tree *sql_tree_try(kiln_sql *sql, const char *text);
+/* The same for an expression. */
+struct sql_tree *sql_value_try(struct sql_span text);
 void sql_tree_release(struct sql_tree *tree); /* which may be NULL */
 /* Releases the session's last tree. */
 void sql_tree_forget(kiln_sql *sql);
@@ -203,6 +224,18 @@ sql_span_in(const char *text, const struct sql_tree *tree, const struct sql_node
 {
     return (struct sql_span){text + (node->span.text - tree->text),
                              text + (node->span.end - tree->text)};
+}
+
+static inline bool
+sql_head_writes(const struct sql_head *head)
+{
+    return head->verb >= HEAD_INSERT && head->verb <= HEAD_DELETE;
+}
+
+static inline bool
+sql_head_defines(const struct sql_head *head)
+{
+    return head->verb >= HEAD_CREATE && head->verb <= HEAD_ALTER;
 }
 
 static inline bool
@@ -247,14 +280,18 @@ bool sql_node_calls(const struct sql_node *node, const char *const *names);
 /* Are they one expression, apart from quotes, case, qualifiers, parentheses and the spelling of
  * operators?  It is in sql_spans.c. */
 bool sql_values_alike(const struct sql_node *a, const struct sql_node *b);
-/* Does it call a window function or a common aggregate, outside its subqueries? */
-bool sql_node_aggregates(const struct sql_node *top);
+/* These two parse an expression, and return true if they cannot.  Has it a COLUMN of this name, or
+ * a node of these kinds? */
+bool sql_value_may_name(const char *text, const char *column);
+bool sql_value_may_have(const char *text, uint64_t kinds);
 /* The CONSTRAINT of an ITEM that counts for this `op`, which is the last; NULL: it has none. */
 const struct sql_node *sql_item_constraint(const struct sql_node *item, enum sql_constraint op);
 /* The first child of a kind; NULL if there is none, or `node` is NULL. */
 const struct sql_node *sql_node_child(const struct sql_node *node, enum sql_kind kind);
 /* The value without the PARENS around it. */
 const struct sql_node *sql_node_bare(const struct sql_node *node);
+/* The same without COLLATE, which SQLite also skips for the name of a column. */
+const struct sql_node *sql_node_uncollated(const struct sql_node *node);
 /* Its place among the children of its parent, from 0. */
 uint32_t sql_node_place(const struct sql_node *node);
 /* The WHERE or ON of a query or write that only AND, OR and parentheses separate from the value,
@@ -270,6 +307,8 @@ const struct sql_node *sql_result_named(const struct sql_node *select, struct sq
 struct sql_token sql_source_name(const struct sql_node *source);
 /* Has a FROM, UPDATE or DELETE at or below `top` a table with this name or alias? */
 bool sql_node_names_source(const struct sql_node *top, struct sql_token name);
+/* Has any WITH a table of this name? */
+bool sql_tree_has_common(const struct sql_tree *tree, struct sql_token name);
 /* False unless it is a NUMBER of at most 18 digits, which always fits. */
 bool sql_node_integer(const struct sql_node *node, int64_t *integer_out);
 

@@ -5,6 +5,7 @@
  * Each statement of a trigger is compiled by itself.  OLD.x and NEW.x become parameters, and RAISE
  * becomes a function.  A view gets a native trigger that calls the stored one.
  */
+#include "sql/resolve/sql_origin.h"
 #include "sql/rewrite/sql_quotes.h"
 #include "sql/sql_write_internal.h"
 
@@ -35,9 +36,9 @@ struct sql_program {
 static bool
 is_trigger(const struct sql_tree *tree)
 {
-    const struct sql_ddl_head *head = &tree->head;
+    const struct sql_head *head = &tree->head;
 
-    return tree->is_whole && head->verb == SQL_CREATE && head->object == SQL_DDL_TRIGGER;
+    return tree->is_whole && head->verb == HEAD_CREATE && head->object == SQL_DDL_TRIGGER;
 }
 
 kiln_status
