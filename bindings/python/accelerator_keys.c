@@ -240,6 +240,7 @@ collection_traverse(PyObject *self, visitproc visit, void *arg)
 {
     Py_VISIT(((struct collection *)self)->transaction);
     Py_VISIT(((struct collection *)self)->handle);
+    Py_VISIT(((struct collection *)self)->name);
     Py_VISIT(Py_TYPE(self));
     return 0;
 }

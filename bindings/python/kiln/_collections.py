@@ -161,6 +161,12 @@ class Collection(CollectionFields, MutableMapping[bytes, bytes]):
     def __repr__(self) -> str:
         return f"<kiln.Collection {self.name!r}>"
 
+    def __copy__(self) -> "Collection":
+        return self._transaction.collection(self.name)
+
+    def __reduce__(self) -> Any:
+        raise TypeError("a collection cannot be pickled")
+
     def _count(self) -> int:
         return number(lib.kiln_coll_count, self._txn, self._coll)
 

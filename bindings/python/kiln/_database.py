@@ -229,7 +229,11 @@ class Database:
         """
         transaction = _reader_begin(self, self._handle, self._transaction_class, self._handle_class)
         if label is not None:
-            transaction._label(label)
+            try:
+                transaction._label(label)
+            except BaseException:
+                transaction.abort()
+                raise
         return transaction
 
     def write(self, *, timeout: float | None = None, durability: Durability | None = None,

@@ -124,6 +124,7 @@ class TxnHandle(TxnFields):
         for child in self.children:
             child.pointer.value = None
         self.pointer.value, self.busy = None, 0
+        self.changes += 1
         self.forget_lock()
 
     def begin_writer(self, kind: int, durability: int, timeout: float | None) -> None:

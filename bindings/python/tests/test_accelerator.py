@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Operations on a single key, which the accelerator runs."""
 import contextlib
+import copy
 import ctypes
 import gc
 import importlib.util
 import operator
 import os
 import pathlib
+import pickle
 import signal
 import subprocess
 import sys
@@ -186,6 +188,31 @@ class SingleKeys(Case):
         self.assertEqual([list(begun), list(fresh)], [[b"39", b"99"]] * 2)
         txn.abort()
         self.assertRaises(kiln.StateError, next, late)
+
+    def test_a_forked_child_gets_no_first_batch(self) -> None:
+        self.coll[b"k"] = b"v"
+        self.txn.commit()
+        scan = self.db.read().collection("c").scan()
+        if (child := os.fork()) == 0:
+            try:
+                self.assertRaises(kiln.StateError, next, scan)
+                os._exit(0)
+            finally:
+                os._exit(1)
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def test_a_bad_label_leaves_no_reader(self) -> None:
+        try:
+            self.db.read(label=5)
+        except TypeError:
+            self.assertEqual(self.db._handle.transactions, {self.txn._handle})
+        else:
+            self.fail("the label is accepted")
+
+    def test_a_collection_is_copied_but_not_pickled(self) -> None:
+        self.coll[b"k"] = b"v"
+        self.assertEqual(copy.copy(self.coll)[b"k"], b"v")
+        self.assertRaises(TypeError, pickle.dumps, self.coll, 0)
 
     def test_a_callback_is_refused(self) -> None:
         def read(size: int) -> bytes:
