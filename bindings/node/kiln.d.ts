@@ -443,7 +443,7 @@ export type IndexPart =
 export interface Container<R extends object = Fields> extends Iterable<[Integer, R]>, Compressible, FeedSource {
     /**
      * Deletes each record some seconds after the time in an indexed field; null stops that.  The
-     * time is a Date, an ISO 8601 text, or seconds since 1970 (not the milliseconds of Date.now()).
+     * time is a Date, an ISO 8601 text, or seconds or milliseconds since 1970.
      */
     expire(field: string | null, options?: {afterSeconds?: Integer}):
         {due: number; unreadable: number} | undefined;

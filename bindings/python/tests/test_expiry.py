@@ -79,19 +79,29 @@ class Expiry(Case):
         db, now = self.enterContext(kiln.open("db")), int(time.time())
         never = [10 ** 12, 9999999999999, 10 ** 15, 10 ** 18, 1 << 60, 1 << 62]
         due, early = ([(now + offset) * 1000 ** n for n in range(4)] for offset in (-3609, -9))
-        for i, (kind, order) in enumerate((("INTEGER", ""), ("REAL", "DESC"), ("", ""))):
+        for i, (kind, order) in enumerate((("INTEGER", ""), ("REAL", "DESC"), ("", ""),
+                                           ("TEXT", ""))):
             db.sql(f"CREATE TABLE t{i}(n, at {kind}); CREATE INDEX by_at{i} ON t{i}(at {order})")
             db.sql(f"ALTER TABLE t{i} EXPIRE at AFTER 1 HOURS")
             with db.write() as txn:
                 for n, at in enumerate(never + early + due):
                     txn.sql(f"INSERT INTO t{i} VALUES (?, ?)", (n, at))
-        for i in range(3):
+        for i in range(4):
             def kept():
                 return [n for n, in db.sql(f"SELECT n FROM t{i} ORDER BY n")]
             deadline = time.monotonic() + 60
             while len(kept()) > len(never + early) and time.monotonic() < deadline:
                 time.sleep(0.05)
             self.assertEqual(kept(), list(range(len(never + early))))
+
+    def test_a_number_that_has_become_a_date_in_1970_stays(self):
+        db, now = self.enterContext(kiln.open("db")), int(time.time())
+        with db.write() as txn:
+            txn.define_field("until", kiln.Type.DATETIME)
+            sessions = txn.container("sessions", create=True)
+            txn.define_index("by_until", "sessions", ["until"])
+            sessions.add_many([{"until": (now - 9) * 1000 ** n} for n in range(3)])
+            self.assertEqual(sessions.expire("until"), kiln.ExpiryCount(due=1, unreadable=2))
 
     def test_counts(self):
         address, peer = free_addresses(2)

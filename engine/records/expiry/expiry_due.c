@@ -26,8 +26,10 @@
 /* Programs write "no date" as one in the year 1, 1753, 1899 or 1900. */
 #define DATE_MIN_TEXT "1901"
 #define DATE_MIN_US (INT64_C(-2177452800) * EXPIRY_SECOND)
-/* A date this near to 1970-01-01 is a 0 or a -1 that a program has converted, in any zone. */
-#define NEAR_ZERO_US (2 * DAY_SECONDS * EXPIRY_SECOND)
+/* A date between these is a number that a program has converted by mistake: a 0 or a -1 in any
+ * zone, or seconds or milliseconds that it took for a smaller unit. */
+#define MISTAKE_LOW_US (-2 * DAY_SECONDS * EXPIRY_SECOND)
+#define MISTAKE_HIGH_US (59 * DAY_SECONDS * EXPIRY_SECOND) /* 1970-03-01 */
 
 /* Texts with different zones are not in the order of their times.  So a scan ends only after this
  * many that are not due. */
@@ -41,7 +43,7 @@ static const struct unit {
              {1000000, FINE_SECONDS_MIN, FINE_SECONDS_MAX},
              {1000000000, FINE_SECONDS_MIN, FINE_SECONDS_MAX}};
 
-enum { UNIT_COUNT = sizeof(units) / sizeof(*units) };
+enum { UNIT_COUNT = sizeof(units) / sizeof(*units), SECONDS_DIGITS = 10 };
 
 struct scan {
     kiln_txn *txn;
@@ -100,11 +102,32 @@ number_verdict(double number, uint8_t field_type, int64_t cutoff_us)
 static enum verdict
 date_verdict(int64_t us, int64_t cutoff_us)
 {
-    const bool is_near_zero = us > -NEAR_ZERO_US && us < NEAR_ZERO_US;
+    const bool is_mistake = us > MISTAKE_LOW_US && us < MISTAKE_HIGH_US;
 
-    if (us < DATE_MIN_US || is_near_zero)
+    if (us < DATE_MIN_US || is_mistake)
         return NO_TIME;
     return us <= cutoff_us ? DUE : EARLY;
+}
+
+/* A TEXT column of SQL stores a number as its digits.  Those count from 2008 to 2099, so the first
+ * ten are the seconds.  The rest is a smaller unit, or a fraction. */
+static enum verdict
+digits_verdict(kiln_slice text, int64_t cutoff_us)
+{
+    const char *at = text.data;
+    size_t whole = 0;
+    int64_t seconds = 0;
+
+    for (; whole < text.size && at[whole] >= '0' && at[whole] <= '9'; whole++)
+        seconds = whole < SECONDS_DIGITS ? seconds * 10 + (at[whole] - '0') : seconds;
+    if (seconds < FINE_SECONDS_MIN || seconds > FINE_SECONDS_MAX)
+        return NO_TIME;
+    if ((whole - SECONDS_DIGITS) % 3 != 0 || (whole - SECONDS_DIGITS) / 3 >= UNIT_COUNT)
+        return NO_TIME;
+    for (size_t i = whole; i < text.size; i++)
+        if (i == whole ? at[i] != '.' : at[i] < '0' || at[i] > '9')
+            return NO_TIME;
+    return seconds < seconds_of(cutoff_us) ? DUE : EARLY;
 }
 
 static enum verdict
@@ -116,7 +139,10 @@ verdict_of(const kiln_item *value, uint8_t field_type, int64_t cutoff_us)
     case KILN_INT: return number_verdict((double)value->integer, field_type, cutoff_us);
     case KILN_DOUBLE: return number_verdict(value->real, field_type, cutoff_us);
     case KILN_DATETIME: return date_verdict(value->integer, cutoff_us);
-    case KILN_TEXT: return text_time(value->data, &us) ? date_verdict(us, cutoff_us) : NO_TIME;
+    case KILN_TEXT:
+        if (text_time(value->data, &us))
+            return date_verdict(us, cutoff_us);
+        return digits_verdict(value->data, cutoff_us);
     default: return NO_TIME;
     }
 }
@@ -162,11 +188,11 @@ integers_scan(const struct scan *scan, kiln_type type, int64_t low, int64_t high
 static ftk_status
 dates_scan(const struct scan *scan)
 {
-    const ftk_status rc = integers_scan(scan, KILN_DATETIME, DATE_MIN_US, -NEAR_ZERO_US);
+    const ftk_status rc = integers_scan(scan, KILN_DATETIME, DATE_MIN_US, MISTAKE_LOW_US);
 
     if (rc != FTK_OK)
         return rc;
-    return integers_scan(scan, KILN_DATETIME, NEAR_ZERO_US, scan->cutoff_us);
+    return integers_scan(scan, KILN_DATETIME, MISTAKE_HIGH_US, scan->cutoff_us);
 }
 
 static ftk_status
@@ -205,6 +231,20 @@ numbers_scan(const struct scan *scan)
     return rc;
 }
 
+static ftk_status
+digits_scan(const struct scan *scan)
+{
+    const int64_t seconds = seconds_of(scan->cutoff_us);
+    char low[24], high[24];
+
+    if (seconds <= FINE_SECONDS_MIN)
+        return FTK_OK;
+    snprintf(low, sizeof(low), "%lld", (long long)FINE_SECONDS_MIN);
+    snprintf(high, sizeof(high), "%lld", (long long)seconds);
+    return range_scan(scan, (kiln_item){.type = KILN_TEXT, .data = {low, strlen(low)}},
+                      (kiln_item){.type = KILN_TEXT, .data = {high, strlen(high)}});
+}
+
 static kiln_item
 day_text(int64_t seconds, const char *suffix, char text_out[48])
 {
@@ -228,8 +268,10 @@ texts_scan(const struct scan *scan)
     ftk_status rc;
 
     FTK_TRY(range_scan(scan, first, day_text(-DAY_SECONDS, "", texts[1])));
-    FTK_TRY(range_scan(scan, day_text(DAY_SECONDS, "", texts[2]), middle));
+    FTK_TRY(range_scan(scan, day_text(MISTAKE_HIGH_US / EXPIRY_SECOND - DAY_SECONDS, "", texts[2]),
+                       middle));
     FTK_TRY(range_scan(scan, middle, day_text(seconds + 2 * DAY_SECONDS, "", texts[3])));
+    rc = digits_scan(scan);
 out:
     return rc;
 }

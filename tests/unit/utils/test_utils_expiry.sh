@@ -62,7 +62,7 @@ run 0 index drop db by_at
 # ---- times that it cannot read
 run 0 sql odd --create "CREATE TABLE sessions(at); CREATE INDEX by_at ON sessions(at);
     CREATE TABLE other(at, CONSTRAINT \"EXPIRE at\"); INSERT INTO sessions VALUES (NULL), (1e9),
-    (9e9), (9999999999999), ('1600000000'), ('2020-09-13 12:26:40.5 +0000 UTC'), ('2020-09-13')"
+    (9e9), (9999999999999), ('16000000000'), ('2020-09-13 12:26:40.5 +0000 UTC'), ('2020-09-13')"
 run 0 expire odd sessions at --background
 prints out.txt 'sessions: 2 due, 3 with an unreadable time'
 says err.txt "cannot read the time of 3 records of 'sessions'"

@@ -319,13 +319,18 @@ an_implausible_time_never_expires(void)
                               text_item("1900-01-01 00:00:00"),
                               text_item("1969-12-31 19:00:00"),
                               text_item("1970-01-01T00:00:00Z"),
+                              text_item("1970-02-28 23:59:59"),
+                              text_item("16000000000"),
+                              text_item("1600000000 s"),
+                              instant(59 * DAY - 1),
                               instant(0),
                               instant(-1),
                               instant(-62135596800)};
-    const kiln_item due[] = {integer(100000000),      real(100000000),
-                             real(2441745),           text_item("1901-01-01"),
-                             text_item("1969-12-30"), text_item("1970-01-03"),
-                             instant(-2 * DAY),       instant(2 * DAY)};
+    const kiln_item due[] = {
+        integer(1600000000000),  text_item("1600000000.5"), text_item("1600000000000"),
+        integer(100000000),      real(100000000),           real(2441745),
+        text_item("1901-01-01"), text_item("1969-12-30"),   text_item("1970-03-01"),
+        instant(-2 * DAY),       instant(59 * DAY)};
     const kiln_type types[] = {KILN_ANY, KILN_INT, KILN_DOUBLE, KILN_TEXT, KILN_DATETIME};
     struct shop shop = shop_open(KILN_MANUAL_TASKS, KILN_ANY, 0);
 
