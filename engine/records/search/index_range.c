@@ -188,16 +188,19 @@ text_convert(const struct text_transform *transform, kiln_slice *text_inout,
     text_inout->size = keys->size - before;
 }
 
-/* No entry equals a text that has several keys, although a record may contain it. */
+/* No entry matches a text that is not one key, although a record may contain it.  A prefix may
+ * also be too short for a key. */
 static ftk_status
-one_key_check(const struct dict_index *index, uint32_t part, struct ftk_span folded)
+one_key_check(const struct dict_index *index, uint32_t part, const struct ftk_buffer *keys,
+              size_t size, bool is_prefix)
 {
     const struct text_transform *transform = index->parts[part].transform;
-    struct ftk_span rest = folded, key;
 
-    if (!text_has_many_keys(transform) || !transform->key_next(&rest, &key))
+    if (!text_has_many_keys(transform) || ftk_buffer_status(keys) != FTK_OK)
         return FTK_OK;
-    if (key.size == folded.size)
+    struct ftk_span rest = {keys->bytes + keys->size - size, size}, key;
+
+    if (transform->key_next(&rest, &key) ? key.size == size : is_prefix)
         return FTK_OK;
     return FTK_FAIL(FTK_INVALID,
                     "index '%.80s' has %s, and the value is not one of them; use a text search "
@@ -221,17 +224,18 @@ range_transform(struct index_range *range, const struct dict_index *index)
         kiln_item *item = &range->items[i];
         const struct text_transform *rules =
             item->type == KILN_TEXT ? index->parts[part].transform : NULL;
-        const size_t before = keys.size;
 
         if (index_type_has_text(item->type))
             text_convert(rules, &item->data, &keys);
-        if (rules != NULL && i < asked->equal_count && ftk_buffer_status(&keys) == FTK_OK)
-            rc = one_key_check(index, part, (struct ftk_span){keys.bytes + before, item->data.size});
+        if (rules != NULL && i < asked->equal_count)
+            rc = one_key_check(index, part, &keys, item->data.size, false);
         if (rules != NULL && index->parts[part].type != KILN_ANY)
             item->type = KILN_BYTES;
     }
-    if (asked->prefix.data != NULL)
+    if (rc == FTK_OK && asked->prefix.data != NULL) {
         text_convert(index->parts[asked->equal_count].transform, &asked->prefix, &keys);
+        rc = one_key_check(index, asked->equal_count, &keys, asked->prefix.size, true);
+    }
     if (rc == FTK_OK)
         rc = ftk_buffer_status(&keys);
     ftk_free(range->text_long);

@@ -681,10 +681,13 @@ bad_definitions_and_huge_texts_are_refused(void)
     CHECK_STATUS(title_put(2, text), KILN_TOOBIG);
     CHECK_STR(range_ids(index, NULL, NULL), "222");
     CHECK_STR(range_ids(index, "1", NULL), "2");
-    CHECK_STR(range_ids(index, "...", NULL), "");
-    for (size_t i = 0; i < 3; i++) { /* no entry can equal these */
+    CHECK_STATUS(kiln_index_cursor_open_range(
+                     txn, index,
+                     &(kiln_index_range){sizeof(kiln_index_range), .prefix = {"1 2", 3}}, &cursor),
+                 KILN_INVALID);
+    for (size_t i = 0; i < 4; i++) { /* no entry can equal these */
         const kiln_item value = {.type = KILN_TEXT,
-                                 .data = slice_of((const char *[]){"1 2", "1.", "東京"}[i])};
+                                 .data = slice_of((const char *[]){"1 2", "1.", "...", "東京"}[i])};
 
         CHECK_STATUS(kiln_index_cursor_open(txn, index, &value, 1, &cursor), KILN_INVALID);
     }
