@@ -536,11 +536,13 @@ out:
 static void
 begin_plan(kiln_client_session *session, const char *text)
 {
+    const struct sql_token mode = begin_mode(sql_head_of(text).first.text);
+
     if (session->client->is_concurrent)
-        session->is_concurrent = !sql_has_keyword(text, "EXCLUSIVE");
+        session->is_concurrent = !sql_token_is(mode, "EXCLUSIVE");
     else
-        session->is_concurrent = sql_token_is(begin_mode(text), "CONCURRENT");
-    session->is_immediate = !session->by_savepoint && sql_has_keyword(text, "IMMEDIATE");
+        session->is_concurrent = sql_token_is(mode, "CONCURRENT");
+    session->is_immediate = sql_token_is(mode, "IMMEDIATE");
     session->has_lock = session->is_immediate && !session->is_concurrent;
     session->needs_barrier = !session->has_lock;
 }
