@@ -45,6 +45,7 @@ static const char *const edit_sonames[] = {"libedit.so.2", "libedit.so.0", NULL}
     F(X509_STORE_CTX_new) F(X509_STORE_CTX_set_error) F(X509_STORE_set_flags)                      \
     F(X509_VERIFY_PARAM_get0_host) F(X509_VERIFY_PARAM_get1_ip_asc)                                \
     F(X509_VERIFY_PARAM_set1_ip_asc) F(X509_add_ext) F(X509_check_ca) F(X509_check_issued)         \
+    F(X509_check_host) F(X509_check_ip_asc)                                                        \
     F(X509_check_private_key) F(X509_check_purpose) F(X509_cmp_current_time) F(X509_free)          \
     F(X509_get0_notAfter) F(X509_get0_notBefore) F(X509_get_serialNumber)                          \
     F(X509_get_subject_name) F(X509_getm_notAfter) F(X509_getm_notBefore) F(X509_gmtime_adj)       \

@@ -160,6 +160,8 @@ out:
 
 /* ---- certificates ---- */
 
+enum { HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS };
+
 static bool
 is_for_node(X509 *certificate)
 {
@@ -297,6 +299,15 @@ net_tls_check_node(SSL_CTX *context, struct net_tls_expiry *expiry_out)
                                             : "must allow server and client authentication");
 }
 
+bool
+net_tls_names_host(SSL_CTX *context, const char *host)
+{
+    X509 *own = SSL_CTX_get0_certificate(context);
+
+    return X509_check_ip_asc(own, host, 0) == 1 ||
+           X509_check_host(own, host, 0, HOST_FLAGS, NULL) == 1;
+}
+
 /* ---- handshakes ---- */
 
 /* OpenSSL discards a refused chain, so the callback describes it for net_tls_explain. */
@@ -329,8 +340,7 @@ net_tls_connect_to(SSL *ssl, const char *host)
 
     SSL_set_connect_state(ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, other_verify);
-    SSL_set_hostflags(ssl,
-                      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    SSL_set_hostflags(ssl, HOST_FLAGS);
     if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1)
         return true;
     /* The server name has no final dot, and is no IP address (RFC 6066, section 3). */

@@ -44,6 +44,7 @@ struct net_tls_expiry {
 /* Check that the context's own CA accepts its certificate as a node's, at this time.  expiry_out
  * is set also for one that has expired.  errors: FTK_INVALID. */
 ftk_status net_tls_check_node(SSL_CTX *context, struct net_tls_expiry *expiry_out);
+bool net_tls_names_host(SSL_CTX *context, const char *host); /* its own certificate does */
 void net_tls_date_text(const ASN1_TIME *date, char text_out[NET_TLS_DATE_MAX]);
 
 /* Make `ssl` the connecting end, which accepts only a certificate for `host`, a name or an IP

@@ -247,6 +247,7 @@ host_start(struct host *host)
     kiln_stat stat = {.size = sizeof(stat)};
     ftk_status rc;
 
+    host__tls_start(host);
     FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
     FTK_TRY(directory_open(host));
     FTK_TRY(kiln_stat_get(host->db, &stat));

@@ -12,6 +12,7 @@
 
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
+#include "replication/host/kilnd_address.h"
 #include "replication/host/kilnd_lanes.h"
 #include "replication/host/kilnd_net.h"
 
@@ -59,6 +60,7 @@ struct host {
     struct host_options options;
     char *dir;
     char *tls_ca, *tls_certificate, *tls_key; /* absolute paths; NULL without TLS */
+    struct kilnd_address tls_named;           /* its own, if its first certificate named it */
     struct ftk_buffer tls_required;           /* the frame that refuses a peer without TLS */
     kiln_secret *secret;                      /* held; NULL: the node is not encrypted */
     struct ftk_cipher *log_key;

@@ -11,6 +11,7 @@ bool host__loop_close(struct host *host); /* it closes the net too; false as for
 
 /* host_tls.c */
 ftk_status host__tls_open(struct host *host);
+void host__tls_start(struct host *host); /* once the node has its address */
 void host__tls_close(struct host *host);
 
 /* host_tables.c */

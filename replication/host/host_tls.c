@@ -38,6 +38,18 @@ out:
     return rc;
 }
 
+void
+host__tls_start(struct host *host)
+{
+    SSL_CTX *context = kilnd_net_tls(host->net);
+    struct kilnd_address own;
+
+    if (context == NULL || !kilnd_address_parse(host->options.node.peer_address, &own))
+        return;
+    if (net_tls_names_host(context, own.host))
+        host->tls_named = own;
+}
+
 ftk_status
 host_tls_reload(struct host *host)
 {
@@ -51,6 +63,11 @@ host_tls_reload(struct host *host)
         return FTK_ANSWER(FTK_STATE, "this node does not use TLS");
     FTK_TRY(net_tls_context(&files, &context));
     FTK_TRY(net_tls_check_node(context, &expiry));
+    if (host->tls_named.host[0] != '\0' && !net_tls_names_host(context, host->tls_named.host))
+        FTK_TRY(FTK_FAIL(FTK_INVALID,
+                         "the new TLS certificate does not name this node's host, %.100s; is it "
+                         "another node's?",
+                         host->tls_named.host));
     kilnd_net_tls_set(host->net, context);
     ftk_log(host->options.log, FTK_LOG_INFO, "reloaded the TLS certificates");
 out:

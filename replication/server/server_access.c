@@ -76,11 +76,17 @@ server__is_authenticated(struct session *session)
 }
 
 bool
+server__is_signed_out(struct session *session)
+{
+    return is_named(session) && !server__is_authenticated(session);
+}
+
+bool
 server__is_removed(struct session *session)
 {
     struct user user;
 
-    return is_named(session) && !server__is_authenticated(session) &&
+    return server__is_signed_out(session) &&
            !users_find(server__users(session->server), users_span(session->access->name), &user);
 }
 

@@ -64,6 +64,8 @@ struct ftk_span server__users(const struct server *server);
 /* The node has just joined, and cannot tell yet whether a client needs a password. */
 bool server__awaits_users(const struct server *server);
 bool server__is_authenticated(struct session *session);
+bool server__is_signed_out(
+    struct session *session);                     /* its named user's password is not valid now */
 bool server__is_removed(struct session *session); /* its named user no longer exists */
 const char *server__user_name(const struct session *session);
 enum users_right server__right_on(struct session *session, struct ftk_span scope);

@@ -530,6 +530,8 @@ protocol_error(struct session *session)
     /* Until a new node knows whether the cluster has users, it parses only short commands. */
     if (server->options.password == NULL && !node_knows_users(server->options.node))
         resp_error(out, "TRYAGAIN This node has not received the cluster's users yet");
+    else if (server__is_signed_out(session)) /* a client then connects again */
+        resp_error(out, "NOAUTH The connection was signed out");
     else
         resp_error(out, "ERR %s", session->parser.error);
     server__reply(session, &server->reply);

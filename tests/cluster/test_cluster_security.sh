@@ -190,6 +190,10 @@ reload() { expect 'node 3 has reloaded' kiln_as root cluster reload "$(address 0
 cp -r tls old
 echo broken >tls/node-127.0.0.1.pem
 expect 'cannot read the TLS certificate' kiln_as root cluster reload "$(address 0)"
+mkdir stranger && cp old/ca.pem old/ca.key stranger/
+"$kiln" cluster certs stranger 127.0.0.9 >certs.log || fail "a stranger's certs"
+for kind in pem key; do cp "stranger/node-127.0.0.9.$kind" "tls/node-127.0.0.1.$kind"; done
+expect "does not name this node's host" kiln_as root cluster reload "$(address 0)"
 expect OK as root 1 set k v
 cp old/node-* tls/
 cat other/ca.pem >>tls/ca.pem

@@ -8,6 +8,7 @@ import urllib.parse
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import django.conf
 import django.db
@@ -148,6 +149,23 @@ def python_never_shows_it() -> None:
         fails(partial(kiln.open, path))
 
 
+def a_connection_follows_a_new_password() -> None:
+    admin = f"ada:{ENCODED}@{NODE.address}"
+
+    def password_set(verb: str, password: str, *rights: str) -> None:
+        Path("secret").write_text(password)
+        subprocess.run([f"{BIN}/kiln", "cluster", "user", verb, admin, "web", *rights],
+                       input=password, text=True, check=True, timeout=120)
+
+    password_set("add", "the first", "shop=write")
+    with mock.patch.dict(os.environ, KILN_USER="web", KILN_PASSWORD_FILE="secret"):
+        connection = kiln.dbapi.connect(f"kiln://{NODE.address}/shop")
+    assert connection.execute("SELECT 1").fetchall() == [(1,)]
+    password_set("password", "the second")
+    assert connection.execute("SELECT 2").fetchall() == [(2,)]
+    connection.close()
+
+
 def no_file_has_it() -> None:
     NODE.stop()
     for path in Path().rglob("*"):
@@ -159,4 +177,4 @@ def no_file_has_it() -> None:
 Client(NODE).change("KILN.USER", "ADD", "ada", PASSWORD, "@all", "admin")
 run([the_command_accepts_it, the_process_list_lacks_it, gigatest_accepts_it,
      the_commands_never_show_it, python_accepts_it, django_moves_it, python_never_shows_it,
-     no_file_has_it])
+     a_connection_follows_a_new_password, no_file_has_it])
