@@ -252,6 +252,9 @@ conflicts_replace(struct sql_row *row, struct conflict *conflict)
             return KILN_OK;
     }
     SQL_TRY(sql_row_guard(row));
+    /* A row that a cascade inserts must not get this one's key, which would replace it. */
+    if (row->verb == SQL_INSERT && row->table->autoincrement)
+        SQL_TRY(sql_sequence_raise(row->table, row->key));
     for (uint32_t round = 0; conflict->exists; round++, last = id) {
         SQL_TRY(conflict_first(row, conflict, &unique, &id));
         if (id == 0 || id == last || round == SQL_DEPTH_MAX) /* a trigger keeps or adds rows */
