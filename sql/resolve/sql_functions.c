@@ -126,7 +126,7 @@ sql_function_name_traits(kiln_sql *sql, const char *name)
 }
 
 /* As in SQLite, an added function precedes a built-in one, and an exact count of arguments precedes
- * any count.  After an error, assume that it does. */
+ * any count.  Assume that it does after an error, and if the function may be added later. */
 bool
 sql_call_aggregates(kiln_sql *sql, const struct sql_node *call)
 {
@@ -139,8 +139,8 @@ sql_call_aggregates(kiln_sql *sql, const struct sql_node *call)
     SQL_EACH_CHILD (argument, call)
         count += sql_node_is_value(argument) && argument->kind != TREE_STAR;
     char *query = sqlite3_mprintf(
-        "SELECT type <> 's' FROM pragma_function_list WHERE name = %Q COLLATE NOCASE "
-        "AND (narg = %d OR narg < 0) ORDER BY builtin, narg DESC",
+        "SELECT coalesce((SELECT type <> 's' FROM pragma_function_list WHERE name = %Q "
+        "COLLATE NOCASE AND (narg = %d OR narg < 0) ORDER BY builtin, narg DESC), 1)",
         name, count);
     const bool aggregates = sql_ask(sql, query) != 0;
 

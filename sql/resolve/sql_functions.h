@@ -21,7 +21,7 @@ uint32_t sql_function_name_traits(kiln_sql *sql, const char *name);
 int sql_varying_probe(kiln_sql *sql, sqlite3_stmt *statement, bool *found_out);
 /* Is it a CALL of a common function that is certainly scalar and deterministic? */
 bool sql_call_is_plain(kiln_sql *sql, const struct sql_node *call);
-/* Is it a CALL of an aggregate of SQLite or of the program?  An unknown function is none. */
+/* Is it a CALL of an aggregate of SQLite or of the program?  An unknown function may be one. */
 bool sql_call_aggregates(kiln_sql *sql, const struct sql_node *call);
 /* Does it call an aggregate or a window function, outside its subqueries? */
 bool sql_node_aggregates(kiln_sql *sql, const struct sql_node *top);

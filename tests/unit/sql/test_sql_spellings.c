@@ -113,9 +113,10 @@ static void
 a_temporary_trigger_knows_every_aggregate(void)
 {
     static const char *const refused[] = {"own(v) + a", "\"OWN\"(v) + a", "count(*) + a",
-                                          "min(v) FILTER (WHERE v > 0) + a"};
+                                          "min(v) FILTER (WHERE v > 0) + a",
+                                          "registered_later(v) + a"};
     static const char *const accepted[] = {"own(v + a)", "own(v, 1) + a", "min(v, 1) + a",
-                                           "registered_later(v) + a"};
+                                           "registered_later(v + a)"};
 
     start();
     sqlite3 *sqlite = kiln_sql_sqlite(sql);
