@@ -5,7 +5,7 @@
  *     visitbench kiln|sqlite3 PATH VISITS [write] [shared] [unmonitored]
  *
  * The path ":memory:" gives each visit a new database in memory.  Otherwise both engines have their
- * default options.  It prints the microseconds of a visit.  tests/bench/python/startbench.py runs it.
+ * default options.  It prints the microseconds of a visit, for tests/bench/python/startbench.py.
  */
 #include <kiln.h>
 #include <sqlite3.h>
