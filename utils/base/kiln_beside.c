@@ -170,24 +170,25 @@ utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_o
 }
 
 /*
- * A shared open keeps out programs without KILN_SHARED.  If the database was closed cleanly, a
- * secondary sees the same commits and keeps no program out.  The refresh finds the checkpoint of a
- * close that overlapped its open.
+ * A shared open keeps out programs that cannot share, such as those of earlier releases.  If the
+ * database was closed cleanly, a secondary sees the same commits and keeps no program out, so it
+ * replaces that open.  The refresh finds the checkpoint of a close that overlapped its open.
  */
-static kiln_status
-closed_open(const struct utils_call *call, kiln_db **db_out)
+static void
+secondary_prefer(const struct utils_call *call, kiln_db **db_inout)
 {
     kiln_stat stat = {.size = sizeof(stat)};
-    const kiln_status status = utils_open_at_once(call, KILN_SECONDARY, db_out);
+    kiln_db *secondary = NULL, *spare;
 
-    if (status != KILN_OK)
-        return status;
-    if (kiln_stat_get(*db_out, &stat) == KILN_OK && stat.checkpoint_has_all &&
-        kiln_refresh(*db_out) == KILN_OK)
-        return KILN_OK;
-    (void)kiln_close(*db_out); /* it has written nothing */
-    *db_out = NULL;
-    return KILN_STATE;
+    if (utils_open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
+        return;
+    spare = secondary;
+    if (kiln_stat_get(secondary, &stat) == KILN_OK && stat.checkpoint_has_all &&
+        kiln_refresh(secondary) == KILN_OK) {
+        spare = *db_inout;
+        *db_inout = secondary;
+    }
+    (void)kiln_close(spare); /* it has written nothing */
 }
 
 /* An owner that hangs shows it sooner by a report than by a checkpoint. */
@@ -239,15 +240,14 @@ open_beside(const struct utils_call *call, bool has_all, kiln_db **db_out)
 static kiln_status
 reader_open(const struct utils_call *call, kiln_db **db_out)
 {
-    kiln_status status = closed_open(call, db_out);
+    kiln_status status = KILN_UNSUPPORTED;
 
-    if (status == KILN_OK || status == KILN_BAD_SECRET)
-        return status;
-    status = KILN_UNSUPPORTED;
     if (!utils_given(call, UTILS_STALE))
         status = utils_open_at_once(call, KILN_SHARED | KILN_OPEN_READONLY, db_out);
     if (status != KILN_OK && status != KILN_INUSE && status != KILN_BAD_SECRET)
         status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out);
+    if (status == KILN_OK)
+        secondary_prefer(call, db_out);
     return status;
 }
 
