@@ -45,6 +45,8 @@ backups_and_replicas() {
     run copy shop "$(url 1 shop)"
     refuses 'already exists' copy shop "$(url 0 shop)"
     run put "$(url 0 shop)" notes first 1 --create
+    # Until the replica has the database, the leader would give this backup in its place.
+    soon "$kiln" cluster status "$(address 0)" >out.log 2>&1
     run backup "$(url 1 shop)" full --compress
     run put "$(url 0 shop)" notes second 2
     run backup "$(url 1 shop)" later --since full
