@@ -411,11 +411,6 @@ entries_visit(struct search *search, bool measuring)
     FTK_TRY(line_print(search, utils_output_end(&search->output, &search->line)));
     if (left == 0 && !measuring)
         rc = token_write(search, cursor);
-    else if (left == search->limit && !measuring && search->pattern == NULL &&
-             search->range.equal_count > 0 && starts_with_text_keys(&search->index))
-        utils_complain(search->call, "note: no entry matches; the value is one key, not a text to "
-                                     "search for, with --keys, a range or further values, or in "
-                                     "an index of all containers");
 out:
     kiln_index_cursor_close(cursor);
     utils_find_close(search->find);

@@ -16,8 +16,8 @@ searches_work() {
     finds "$1" by_title 'ZOE IN LODZ' 1
     finds "$1" by_word 'lodz OR "red f"*' '1 2'
     finds "$1" by_word 'fox red dog' ''
-    run 0 index search "$1" by_word 'red fox' --keys
-    says err.txt 'is one key, not a text to search for'
+    run 1 index search "$1" by_word 'red fox' --keys
+    says err.txt 'use a text search'
     run 0 index search "$1" by_word fox --keys
     [ ! -s err.txt ] || fault "$1: a key that exists gets a note"
     finds "$1" by_piece 'D FÖ' 2
