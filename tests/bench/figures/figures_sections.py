@@ -307,7 +307,8 @@ SECTIONS = {
                 ("dbapi-memory", "DB-API: a table with one row in memory"),
                 ("import", "a Python process that imports the package"),
                 ("command-version", "the command's `--version`"),
-                ("command-select", "the command with one SELECT"))}}),
+                ("command-select", "the command with one SELECT"))}},
+        programs="client/visitbench"),
     "node": Section(
         ["tests/bench/node/nodebench.sh"],
         {**{f"{title}, for each second of CPU time|kiln|better-sqlite3|lead|in the worst round": {
