@@ -97,15 +97,14 @@ def _shared(key: Callable[[], object], opener: Callable[[], Database]) -> Databa
 
 
 def _is_last_connection(database: Database) -> bool:
-    """Count the close of a connection.  After True, no other one can get the database, and the
-    library has no message to deliver."""
+    """Count the close of a connection.  After True, no other one can get the database."""
     with _open_lock:
         database._connections -= 1
         if database._connections > 0:
             return False
         if _open.get(database._name) is database:
             del _open[database._name]
-    return database._inbox is not None and database._inbox.is_quiet()
+    return True
 
 
 def _replace_empty_file(path: str) -> bool:
@@ -263,7 +262,11 @@ class LocalSession:
             db.transactions.add(spare)
             has_spare = spare.adopt(self.handle)
             self.handle.end()
-            if not _is_last_connection(database) or not db.shelve(spare):
+            if not _is_last_connection(database):
+                return
+            if database._inbox is None or not database._inbox.is_quiet() or not db.shelve(spare):
+                with _open_lock:  # another reference may keep it open
+                    _open.setdefault(database._name, database)
                 return
             with _open_lock:
                 dropped = [_shelf.pop(traits, None)]  # they are closed without the lock

@@ -40,6 +40,15 @@ class Shelf(Case):
         (entry,) = _dbapi_local._shelf.values()
         return entry
 
+    def test_a_database_that_stays_open_serves_the_next_connection(self):
+        """Django's backend keeps such a reference between its requests."""
+        kept = []
+        for text in ["INSERT INTO t(b) VALUES (NULL)", "SELECT a FROM t"] * 3:
+            with contextlib.closing(kiln.dbapi.connect("db")) as connection, connection:
+                connection.execute(text).fetchall()
+                kept.append(connection._current().database)
+        self.assertEqual(len(set(map(id, kept))), 1)
+
     def test_readers_reuse_the_database_and_the_session(self):
         for module in kiln.dbapi, kiln.sqlite3:
             _dbapi_local._shelf.clear()
