@@ -57,6 +57,7 @@ def imports(engine: str, count: int) -> float:
 
 
 def program(engine: str) -> str:
+    os.environ.pop("LD_LIBRARY_PATH", None)  # the sqlite3 command runs only with its own library
     return str(BUILD / "bin/kiln") if engine == "kiln" else "sqlite3"
 
 
