@@ -90,8 +90,8 @@ ftk_name_stamp(const struct ftk_dir *dir, const char *name)
 
     if (name_stat(dir, name, &about) != 0)
         return 0;
-    const uint64_t facts[] = {about.st_ino, (uint64_t)about.st_size, (uint64_t)about.st_mtim.tv_sec,
-                              (uint64_t)about.st_mtim.tv_nsec};
+    const uint64_t facts[] = {about.st_ino, (uint64_t)about.st_size, (uint64_t)about.st_ctim.tv_sec,
+                              (uint64_t)about.st_ctim.tv_nsec};
 
     return ftk_checksum(facts, sizeof(facts), 0);
 }

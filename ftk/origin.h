@@ -20,7 +20,8 @@ ftk_status ftk_origin_find(struct ftk_dir *dir, char **origin_out);
 /* `origin` may be NULL.  A name that cannot be checked counts as not lost. */
 bool ftk_file_is_lost(const struct ftk_dir *dir, const char *origin, const char *name,
                       const struct ftk_identity *identity);
-/* A number that changes when the name leads to another file, or when the file is written. */
+/* A number that changes when the name leads to another file, or when the file or its inode is
+ * changed.  A copy that keeps the times changes it too.  0: the name cannot be checked. */
 uint64_t ftk_name_stamp(const struct ftk_dir *dir, const char *name);
 
 #endif

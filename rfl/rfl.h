@@ -54,7 +54,7 @@ struct rfl_options {
     bool read_only;          /* no append, no repair; works on a read-only file system */
     bool background;         /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */
-    bool names_later;        /* the owner calls rfl_names_sync before it appends or replays */
+    bool names_later;        /* the owner makes the names durable before it appends or replays */
     bool allow_short;        /* a log that is missing, or ends before lsn_start, is begun anew at
                                    lsn_start: the owner has everything below elsewhere */
     bool accept_loss;        /* a log that ends before its watermark is opened as far as it goes */

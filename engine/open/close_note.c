@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "engine/open/log_place.h"
+#include "engine/open/names.h"
 #include "ftk/checksum.h"
 
 ftk_status
@@ -167,10 +168,10 @@ close_note_write(kiln_db *db)
 {
     struct ftk_error before = *ftk_error_last();
 
-    if (close_note_put(db) != FTK_OK) {
+    db_names_stamp(db);
+    if (close_note_put(db) != FTK_OK)
         ftk_log(&db->log_to, FTK_LOG_WARNING,
                 "%s: closed, but cannot record the clean shutdown: %s", db->path,
                 ftk_error_last()->text);
-        ftk_error_set(&before);
-    }
+    ftk_error_set(&before);
 }

@@ -6,6 +6,7 @@
 #include "engine/open/history.h"
 #include "engine/open/keys.h"
 #include "engine/open/log_place.h"
+#include "engine/open/names.h"
 #include "engine/open/new_place.h"
 #include "engine/open/open_internal.h"
 #include "ftk/random.h"

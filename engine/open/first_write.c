@@ -3,6 +3,7 @@
 #include "engine/open/first_write.h"
 
 #include "engine/open/log_place.h"
+#include "engine/open/names.h"
 #include "engine/open/open_internal.h"
 
 /* With KILN_SHARED, the open is that of a tenure, or has found guests.  Both write at once. */
@@ -37,7 +38,8 @@ first_write_prepare(kiln_db *db)
     ftk_status rc;
 
     FTK_TRY(db_names_sync(db));
-    FTK_TRY(rfl_names_sync(db->log));
+    if (!db->names.are_durable)
+        FTK_TRY(rfl_names_sync(db->log));
     rc = log_fence(db, false);
 out:
     return rc;

@@ -268,7 +268,7 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found
 
     *found_out = (struct log_findings){0};
     options.lsn_end_known = create ? 0 : db->lsn_vacated;
-    options.names_later = db->defers_writes;
+    options.names_later = db->defers_writes || db->names.are_durable;
     options.begun = &found_out->begun;
     options.tail_lost = &found_out->tail_lost;
     options.is_short = &found_out->is_short;

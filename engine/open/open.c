@@ -22,6 +22,7 @@
 #include "engine/open/keys.h"
 #include "engine/open/marked_pages.h"
 #include "engine/open/monitor_door.h"
+#include "engine/open/names.h"
 #include "engine/open/open_internal.h"
 #include "engine/open/secondary.h"
 #include "engine/open/suspend.h"
@@ -353,15 +354,6 @@ db_storage_close(kiln_db *db)
     db->space = NULL;
 }
 
-/* The directory's own name and those in it are durable, whoever made them, even if he has died. */
-ftk_status
-db_names_sync(kiln_db *db)
-{
-    ftk_status rc = ftk_dir_sync_name(db->dir);
-
-    return rc != FTK_OK ? rc : ftk_dir_sync(db->dir);
-}
-
 /* Archiving that was asked for once holds for every later open, until it is given up. */
 void
 db_archiving_resolve(kiln_db *db, uint32_t header_flags)
@@ -669,6 +661,7 @@ open_primary(kiln_db *db)
     db_header_adopt(db, &header);
     FTK_TRY(db_cache_check(db, db->page_bytes));
     FTK_TRY(guests_find(db));
+    db_names_find(db, &header);
     db->defers_writes = !upgrading && first_write_may_wait(db, &header, whole);
     FTK_TRY(header_secure(db, &header, whole));
     FTK_ASSERT(db->cache == NULL || (db->made && db->memory_disk != NULL));

@@ -16,7 +16,6 @@ ftk_status db_cache_open(kiln_db *db);
 ftk_status db_checkpointer_open(kiln_db *db);
 ftk_status db_storage_open(kiln_db *db, const struct header *header);
 void db_storage_close(kiln_db *db);
-ftk_status db_names_sync(kiln_db *db);
 
 /* options.c: set db->options, with defaults for zeros; check them.  errors: FTK_INVALID. */
 void db_options_resolve(kiln_db *db, const kiln_options *options);

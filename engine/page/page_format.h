@@ -287,6 +287,9 @@ enum {
     FENCE_NOTE_BYTES = 24,
 };
 
+/* A hint of 8 bytes in the file "lock" (open/names.h). */
+enum { NAMES_STAMP_AT = 528 };
+
 /*
  * The catalog is a tree like any other:
  *   key 'c' + collection number (4, big-endian) -> catalog entry

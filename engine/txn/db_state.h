@@ -255,6 +255,10 @@ struct kiln_db {
     bool defers_writes;     /* its open may use first_write_defer (engine/open/first_write.h) */
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
+    struct {                /* engine/open/names.h */
+        uint64_t log_stamp; /* of the log's directory at the open, or 0 */
+        bool are_durable;
+    } names;
     enum ftk_aio_kind aio_kind;
     struct ftk_aio *aio;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
