@@ -209,6 +209,22 @@ statement_parse(const struct session *session, PyObject *text, size_t *size_out)
     return statement;
 }
 
+/* The next connection may adopt a plain session, and must find no trace of this one in it. */
+static void
+plainness_note(struct call *call, const struct statement *statement, const char *bytes)
+{
+    struct session *session = call->session;
+    struct statement *earlier;
+
+    session->is_plain &= statement->verb == KILN_VERB_QUERY || statement->verb == KILN_VERB_CONTROL;
+    session->is_plain &= strcasestr(bytes, "fts3_tokenizer") == NULL; /* it registers one */
+    if (strcasestr(bytes, "sqlite_stmt") == NULL)
+        return;
+    session->is_plain = false;
+    while ((earlier = oldest_unused(session)) != NULL)
+        statement_destroy(call, earlier);
+}
+
 /* It moves `statement`, and returns NULL after a failure. */
 static struct statement *
 statement_compile(struct call *call, struct statement *statement, size_t size)
@@ -217,7 +233,7 @@ statement_compile(struct call *call, struct statement *statement, size_t size)
     const char *bytes = PyUnicode_AsUTF8AndSize(statement->text, NULL);
     size_t used;
 
-    session->is_plain &= statement->verb == KILN_VERB_QUERY || statement->verb == KILN_VERB_CONTROL;
+    plainness_note(call, statement, bytes);
     call_detach(call);
     kiln_status status =
         lib.kiln_sql_prepare(session->sql, bytes, size, &used, &statement->compiled);

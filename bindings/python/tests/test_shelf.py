@@ -130,6 +130,19 @@ class Shelf(Case):
                 change(connection)
             self.assertEqual(state(), fresh)
 
+    def test_no_query_or_tokenizer_passes_to_the_next_connection(self):
+        options = {row[0] for row in visit("SELECT * FROM pragma_compile_options")}
+        if not {"ENABLE_STMTVTAB", "ENABLE_FTS3"} <= options:
+            self.skipTest("this SQLite lacks sqlite_stmt or FTS3")
+        for _ in range(2):
+            visit("SELECT a FROM t WHERE b = 'private'")
+            self.assertNotIn("private", str(visit("SELECT sql FROM SQLITE_STMT")))
+        with contextlib.closing(kiln.dbapi.connect("db")) as connection:
+            simple = connection.execute("SELECT fts3_tokenizer(?)", ["simple"]).fetchall()[0]
+            connection.execute("SELECT fts3_tokenizer('own', ?)", simple).fetchall()
+        self.assertRaisesRegex(sqlite3.Error, "unknown tokenizer", visit,
+                               "SELECT fts3_tokenizer('own')")
+
     def test_other_traits_get_another_session(self):
         plain = visit("SELECT b FROM t")
         self.assertNotEqual(visit("SELECT b FROM t", detect_types=sqlite3.PARSE_DECLTYPES), plain)
