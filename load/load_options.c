@@ -124,10 +124,10 @@ static uint64_t
 options_hash(struct load_option_values values)
 {
     static const char *const names[] = {
-        "csv",         "fields",      "separator", "encoding",      "type",   "null",
-        "decimal",     "date-format", "skip",      "no-header",     "quote",  "escape",
-        "keep-spaces", "short-rows",  "long-rows", "member",        "orient", "comment",
-        "raw-text",    "row-names",   "trim",      "source-columns"};
+        "csv",         "fields",      "separator", "encoding",       "type",           "null",
+        "decimal",     "date-format", "skip",      "no-header",      "quote",          "escape",
+        "keep-spaces", "short-rows",  "long-rows", "member",         "orient",         "comment",
+        "raw-text",    "row-names",   "trim",      "source-columns", "escape-formulas"};
     uint64_t hash = 0;
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
@@ -180,6 +180,7 @@ input_options_take(struct load_option_values values, bool has_paths,
                                     .fields_name = has(values, "no-header"),
                                     .keep_spaces = has(values, "keep-spaces"),
                                     .raw_text = has(values, "raw-text"),
+                                    .has_guards = has(values, "escape-formulas"),
                                     .row_names = has(values, "row-names"),
                                     .short_rows = has(values, "short-rows"),
                                     .long_rows = has(values, "long-rows"),
@@ -190,6 +191,8 @@ input_options_take(struct load_option_values values, bool has_paths,
         return FTK_FAIL(FTK_INVALID,
                         "--member and --orient need JSON, and exclude --csv, --separator, "
                         "--quote, --escape, --comment, --no-header and --row-names");
+    if (options->raw_text && options->has_guards)
+        return FTK_FAIL(FTK_INVALID, "specify only one of --raw-text and --escape-formulas");
     if (options->row_names && (options->fields != NULL || options->no_header))
         return FTK_FAIL(FTK_INVALID, "--row-names excludes --fields and --no-header");
     FTK_TRY(form_take(values, has_paths, options));

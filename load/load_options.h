@@ -8,7 +8,8 @@
 /* docs/reference/transfer.md describes them, and utils/base/kiln_options.h has their help. */
 #define LOAD_FLAGS                                                                                 \
     "insert csv dry-run no-header keep-spaces short-rows new-ids long-rows compress restart "      \
-    "allow-changes raw-text replace row-names no-foreign-keys source-columns trim"
+    "allow-changes raw-text replace row-names no-foreign-keys source-columns trim "                \
+    "escape-formulas"
 #define LOAD_SETTINGS                                                                              \
     "batch fields separator threads encoding type null decimal date-format skip quote member "     \
     "max-record comment escape orient rejects max-rejects"

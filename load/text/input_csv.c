@@ -340,14 +340,18 @@ cell_observe(struct input_chunk *chunk, struct input_field *field, const struct 
     input__observe(chunk, field, value, allowed);
 }
 
-struct ftk_text
-input__guard_remove(const struct load_input *input, struct ftk_text value)
+ftk_status
+input__guard_remove(const struct load_input *input, struct ftk_text *value)
 {
-    const bool may_have_guards = input->dumped && !input->options.raw_text;
+    const bool is_guarded = value->size > 0 && value->bytes[0] == '\'' && load_is_formula(*value);
 
-    if (may_have_guards && load_is_formula(value) && value.bytes[0] == '\'')
-        return (struct ftk_text){value.bytes + 1, value.size - 1};
-    return value;
+    if (!is_guarded || input->options.raw_text || input__is_copy(&input->dialect))
+        return FTK_OK;
+    if (!input->dumped && !input->options.has_guards)
+        return FTK_FAIL(FTK_INVALID, "the first apostrophe of the cell may only guard a formula; "
+                                     "--escape-formulas removes it, and --raw-text keeps it");
+    *value = (struct ftk_text){value->bytes + 1, value->size - 1};
+    return FTK_OK;
 }
 
 /* In TSV without quoting, two quotation marks may enclose whole rows by chance. */
@@ -391,8 +395,12 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
         return FTK_OK;
     if (FTK_UNLIKELY(input->dialect.escape == LOAD_INPUT_ESCAPE_POSTGRES))
         value = input__copy_value(field->type, value);
-    if (FTK_UNLIKELY(input->dumped))
-        value = input__guard_remove(input, value);
+    if (FTK_UNLIKELY(value.size > 0 && value.bytes[0] == '\'') &&
+        input__guard_remove(input, &value) != FTK_OK) {
+        chunk->cause = INPUT_CAUSE_READING;
+        chunk->fault = cell->start;
+        return FTK_INVALID;
+    }
     if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
         return value.size > 0 ? load_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
     if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&

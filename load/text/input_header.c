@@ -13,13 +13,15 @@ static ftk_status
 name_take(struct input_head *head, const struct input_dialect *dialect,
           const struct input_cell *cell, kiln_type *type_out)
 {
-    struct ftk_text text =
-        input__guard_remove(head->input, input__cell_text(dialect, cell, &head->cell));
+    struct ftk_text text = input__cell_text(dialect, cell, &head->cell);
+    const ftk_status guard = input__guard_remove(head->input, &text);
     struct ftk_buffer *name = &head->name;
     const char *colon = memrchr(text.bytes, ':', text.size);
     bool gap = false;
 
     *type_out = 0;
+    if (guard != FTK_OK)
+        return guard;
     if (colon != NULL)
         *type_out = load_type_find(colon + 1, (size_t)(text.bytes + text.size - colon) - 1);
     if (*type_out != 0)

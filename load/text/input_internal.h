@@ -476,8 +476,8 @@ struct ftk_text input__cell_text(const struct input_dialect *dialect, const stru
 size_t input__csv_cut(const struct input_dialect *dialect, struct ftk_text text);
 /* Parse one well-formed cell of the field `index`, given with its quotes and blanks. */
 ftk_status input__csv_cell(struct input_chunk *chunk, uint32_t index, struct ftk_text written);
-/* A cell of a dump without the apostrophe that guards a formula.  Other cells stay as they are. */
-struct ftk_text input__guard_remove(const struct load_input *input, struct ftk_text value);
+/* Remove the apostrophe that guards a formula.  errors: FTK_INVALID (it may be part of the text). */
+ftk_status input__guard_remove(const struct load_input *input, struct ftk_text *value);
 /* Parse one record.  chunk->start is NULL afterwards if the chunk had no more. */
 ftk_status input__csv_record(struct input_chunk *chunk);
 

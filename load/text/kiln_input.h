@@ -73,7 +73,8 @@ struct load_input_options {
     enum load_input_orient orient;
     bool no_header, keep_spaces, trim, short_rows, long_rows;
     bool row_names;   /* the header has no cell for the first column */
-    bool raw_text;    /* the cells of a dump have no guards against formulas */
+    bool raw_text;    /* no cell has a guard against formulas, even in a dump */
+    bool has_guards;  /* the cells have such guards, as those of a dump do */
     bool fields_name; /* `fields` names the columns, whatever the first row has */
     bool skip_given;  /* skip `skip` lines instead of detecting title rows */
     uint64_t skip;

@@ -45,7 +45,7 @@ UTILS_OPTION(ENCODING, "encoding", "NAME", "input encoding, by its iconv name (U
 UTILS_OPTION(ERASE, "erase", NULL, "also erase deleted data from the files")
 UTILS_OPTION(ESCAPE, "escape", "STYLE", "double, backslash or none (detected); postgres or mysql")
 UTILS_OPTION(ESCAPE_FORMULAS, "escape-formulas", NULL,
-             "put ' before a text that a spreadsheet would run (the default)")
+             "CSV has ' before a text that a spreadsheet would run")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "estimate from a few pages instead of reading every leaf")
 UTILS_OPTION(EVERY, "every", "TIME",
              "take a base at least this often (half of --keep, at most 1d; partitions 1h)")

@@ -22,7 +22,7 @@ rows() {
 # advises SUMMARY... -- f is refused, also under other names and from a pipe in batches.  The
 # message has a group of options for each summary, which gives it.  "-" is an option to pass over.
 advises() {
-    local flag='--(short-rows|long-rows|no-header|row-names|trim|keep-spaces)'
+    local flag='--(short-rows|long-rows|no-header|row-names|trim|keep-spaces|escape-formulas|raw-text)'
     local valued="--(escape|member|orient|quote|separator|skip) ('[^']*'|\"'\"|[a-z0-9]+)"
     local options name got
     for name in f.csv f.tsv f.json f.jsonl; do
@@ -71,6 +71,14 @@ printf 'n,d\n1,2024-01-31\n2,2024-01-31\n3,0\n' >f
 { head -n 3 f; rows 9000 '2,2024-01-31\n'; tail -n 1 f; } |
     "$kiln" record load none c - --dry-run --batch 2 >out.txt 2>err.txt
 says err.txt 'cannot hold "0"'
+
+# ---- an apostrophe may guard a formula, as in the output of kiln sql
+{ echo 'n,b'; rows 150 '1,y\n'; echo "2,\"'+49 30\""; } >f
+advises '151 {"n":2,"b":"+49 30"}' "151 {\"n\":2,\"b\":\"'+49 30\"}"
+printf "n,'-n\n1,-1\n" >f
+advises '1 {"n":1,"-n":-1}' "1 {\"n\":1,\"'-n\":-1}"
+printf "n,b\n1,=y\n2,'tis\n" >f
+clean "2 {\"n\":2,\"b\":\"'tis\"}"
 
 # ---- a first row of words
 printf 'name,town\nAnn,Oslo\nBob,Rome\n' >f

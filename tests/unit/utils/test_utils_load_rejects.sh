@@ -105,11 +105,11 @@ values 'year + n' '2026 2028 2029 2027 2030'
 # Every text has a guard, and loses exactly that one.
 rm -rf db r.csv
 printf "a,n\n=1+1,x\n'@b,x\nc,3\n" >=f.csv
-run 0 record load db t =f.csv --type n:int --rejects r.csv
+run 0 record load db t =f.csv --type n:int --rejects r.csv --raw-text
 says r.csv "\"'=f.csv\",1,2,"
 says r.csv "\"'=1+1,x\""
 sed -i 's/,x"$/,1"/' r.csv
-run 0 record load db t r.csv
+run 0 record load db t r.csv --raw-text
 values a "c =1+1 '@b"
 
 # It replaces no file, and mixes no two loads.

@@ -97,7 +97,8 @@ for options in '' --types '--types --raw-text' --raw-text; do
     cmp -s stored.txt out.txt || fault "a dump with '$options' did not load back unchanged"
 done
 printf "comment\n'=1+1\n" >theirs.csv
-run 0 record load formulas theirs theirs.csv
+run 1 record load formulas theirs theirs.csv
+run 0 record load formulas theirs theirs.csv --raw-text
 run 0 record dump formulas theirs
 prints out.txt "{\"\$id\":1,\"comment\":\"'=1+1\"}"
 
