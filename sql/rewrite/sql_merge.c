@@ -86,6 +86,9 @@ is_simple(const struct merge *merge)
         return false;
     if (sql_node_has(inner, TREE_WINDOW) || !has_only_tables(merge, inner->first->next))
         return false;
+    SQL_EACH_NODE (at, inner, TREE_BIT(TREE_IN))
+        if (at->last->kind == TREE_SOURCE) /* x IN name is a subquery too */
+            return false;
     SQL_EACH_NODE (call, inner, TREE_BIT(TREE_CALL))
         if (!sql_call_is_plain(merge->sources->sql, call))
             return false;

@@ -186,7 +186,7 @@ upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
 static bool
 lists_rowid(const struct sql_table *table, const struct sql_node *target)
 {
-    const struct sql_node *value = target->first->first;
+    const struct sql_node *value = sql_node_bare(target->first->first);
     char name[SQL_NAME_BYTES];
 
     if (target->count != 1 || value->kind != TREE_COLUMN)

@@ -161,6 +161,7 @@ static bool
 key_matches(const struct sql_table *table, const struct sql_unique *unique, uint32_t part,
             const struct sql_node *value)
 {
+    value = sql_node_bare(value);
     if (value->kind == TREE_COLLATE) {
         if (!sql_token_names(value->name, part_collation(unique, part)))
             return false;

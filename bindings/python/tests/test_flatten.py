@@ -26,7 +26,8 @@ INNER = ["SELECT * FROM a", "SELECT * FROM b WHERE n > 1", "SELECT id, n, s FROM
          "SELECT id, CAST(t AS INTEGER) AS n, +s AS s FROM a", "SELECT DISTINCT n id, n, s FROM b",
          "SELECT id, n, json_extract('[[1]]', '$[' || (id - id) || ']') AS s FROM a",
          "SELECT max(id) AS id, n, min(t) AS s FROM a GROUP BY n",
-         "SELECT * FROM a ORDER BY id DESC LIMIT 3", "SELECT id, n, s FROM first WHERE id <> 2"]
+         "SELECT * FROM a ORDER BY id DESC LIMIT 3", "SELECT id, n, s FROM first WHERE id <> 2",
+         "SELECT id, n, s FROM a WHERE s IN words"]
 OUTER = ["SELECT * FROM {v}", "SELECT min(n) FROM {v}", "SELECT s, N FROM {v} WHERE n >= ?",
          "SELECT id AS n FROM {v} ORDER BY n DESC LIMIT 2",
          "SELECT id FROM {v} ORDER BY n, id LIMIT 2",
