@@ -486,8 +486,14 @@ txn_release(struct guard *guard, PyObject *result)
     handle->record = NULL;
     const bool has_more = is_filled(handle->fields[CHILDREN]) || handle->fields[WRITE] != Py_False;
 
-    if ((has_more && !succeeded(CALL_METHOD(guard->state, handle, tidy, NULL))) ||
-        !listing_change(guard, PySet_Discard)) {
+    bool is_tidy = !has_more || succeeded(CALL_METHOD(guard->state, handle, tidy, NULL));
+
+    if (!is_tidy) { /* a signal's handler may have raised it */
+        Py_CLEAR(result);
+        reference_set(&error, exception_take());
+        is_tidy = succeeded(CALL_METHOD(guard->state, handle, tidy, NULL));
+    }
+    if (!is_tidy || !listing_change(guard, PySet_Discard)) {
         Py_CLEAR(result);
         Py_CLEAR(error);
     }

@@ -169,6 +169,17 @@ def _reader_begin(database: "Database", db: DbHandle, transaction_class: "type[T
 
 
 @finalized
+class _Closer:
+    """It closes a collected Database, after the weak references to that have been cleared."""
+
+    def __init__(self, handle: DbHandle) -> None:
+        self._handle = handle
+
+    def __del__(self) -> None:
+        if self._handle in databases:
+            self._handle.close()
+
+
 class Database:
     """An open database, made by open().  Any number of threads may use it.
 
@@ -186,6 +197,7 @@ class Database:
         self._handle, self.path, self._inbox = handle, path, inbox
         if inbox is not None:
             handle.before_write, handle.after_close = inbox.start, inbox.end
+        self._closer = _Closer(handle)
         databases.add(handle)
 
     def __repr__(self) -> str:
@@ -208,10 +220,6 @@ class Database:
             self._handle.close()
         if self._inbox is not None:
             self._inbox.drain()
-
-    def __del__(self) -> None:
-        if self._handle in databases:
-            self._handle.close()
 
     def __enter__(self) -> Self:
         return self

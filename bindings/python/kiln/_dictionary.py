@@ -237,6 +237,8 @@ class Dictionary:
         It returns the field, the type of the item, the digits of an int that is stored as a double,
         and whether the field has replaced another.
         """
+        if isinstance(value, int) and not isinstance(value, bool):  # such as an IntEnum
+            value = int(value)
         is_huge = type(value) is int and not -1 << 63 <= value < 1 << 63
         if is_huge and self.knows(name):  # a declared type takes it as it is, or not at all
             info = self.describe(self.find(name)[0])
@@ -283,10 +285,7 @@ class Dictionary:
         return _occurrences(self, name, [each for each in values if each is not None])[0]
 
     def encode(self, values: Values) -> ct.c_void_p:
-        return self.fill(self.flatten(values))
-
-    def fill(self, items: Items) -> ct.c_void_p:
-        return fill_record(items, self.records(1)[0])
+        return fill_record(self.flatten(values), self.records(1)[0])
 
 
 def name_of(function: Any, txn: ct.c_void_p, definition: int) -> str:

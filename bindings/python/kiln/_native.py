@@ -1074,7 +1074,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_receipt_descriptor": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_receipt_free": (None, [ct.c_void_p]),
     "kiln_receipt_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
-    "kiln_record_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
     "kiln_record_add_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
     "kiln_record_cursor_close": (None, [ct.c_void_p]),

@@ -191,13 +191,13 @@ class Container(MutableMapping[int, Record], ContainerExports):
         """
         if isinstance(records, (list, tuple)):
             return [each for batch in batches(records, BATCH) for each in self._add_many(batch)]
-        ids, kept = [], list[Items]()
+        ids, kept = [], list[Values]()
         for values in records:  # the next may come in the same dict
             if kept or not {0, self._number}.isdisjoint(self._handle.loops.values()):
-                kept.append(self._flatten(values))
+                kept.append(_copy(values))
             else:
                 ids.append(self.add(values))
-        return ids + [self._add_items(items) for items in kept]
+        return ids + self.add_many(kept)
 
     def load(self, data: ArrowData) -> int:
         """Add the rows of a pandas, Polars, DuckDB or pyarrow table, and return their number.
@@ -207,14 +207,6 @@ class Container(MutableMapping[int, Record], ContainerExports):
         """
         with opened(data) as reader:
             return load(self, reader)
-
-    @writing
-    def _flatten(self, values: Values) -> Items:
-        return self._dictionary.flatten(values)
-
-    @writing
-    def _add_items(self, items: Items) -> int:
-        return number(lib.kiln_record_add, self._txn, self._number, self._dictionary.fill(items))
 
     @writing
     def _add_many(self, batch: list[Values]) -> list[int]:

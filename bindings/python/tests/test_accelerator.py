@@ -266,6 +266,17 @@ class SingleKeys(Case):
                     self.coll[b"k"] = b"v"
             self.assertRaises(RuntimeError, self.txn._handle.lock.release)
 
+    def test_an_interrupt_in_the_end_of_a_transaction_leaves_no_handle(self) -> None:
+        def interrupt(frame: Any, event: str, _: object) -> None:
+            if event == "call" and frame.f_code.co_name == "tidy":
+                raise KeyboardInterrupt  # which also removes this function
+
+        with kiln.open() as db:
+            txn = db.write()
+            sys.setprofile(interrupt)
+            self.assertRaises(KeyboardInterrupt, txn.abort)
+            self.assertFalse(db._handle.transactions or db._handle.writers.open)
+
     def test_a_fork_while_another_thread_has_the_lock(self) -> None:
         with ThreadPoolExecutor(1) as pool:
             pool.submit(self.txn._handle.lock.acquire).result()

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Loops, batches and savepoints that meet each other, and values that are looked at late."""
 import contextlib
+import http
 import itertools
 from unittest import mock
 
@@ -68,6 +69,20 @@ class Loops(Case):
             self.roll_back()
             cursor.delete()
         self.assertEqual(list(self.coll), self.keys[:3])
+
+    def test_records_from_a_scan_may_need_a_local_field(self):
+        with kiln.open() as db, db.write() as txn:
+            txn.container("other", create=True).add({"x": 1})
+            records = txn.container("records", create=True)
+            records.add_many([{"y": 1}, {"y": "two"}])
+            ids = records.add_many({"x": each["y"]} for each in records.scan())
+            self.assertEqual(records.get_many(ids), [{"x": 1}, {"x": "two"}])
+
+    def test_a_subclass_of_int_takes_no_type_of_another_container(self):
+        with kiln.open() as db, db.write() as txn:
+            txn.container("other", create=True).add({"code": 1.5})
+            records = txn.container("records", create=True)
+            self.assertIs(type(records[records.add({"code": http.HTTPStatus.OK})]["code"]), int)
 
     @mock.patch.object(_collections, "_BATCH", 8)
     def test_a_batch_behind_its_scan_is_not_kept_in_memory(self):

@@ -6,6 +6,7 @@ import mmap
 import os
 import shutil
 import sqlite3
+import sys
 import threading
 import time
 import traceback
@@ -48,6 +49,24 @@ class Shelf(Case):
                 connection.execute(text).fetchall()
                 kept.append(connection._current().database)
         self.assertEqual(len(set(map(id, kept))), 1)
+
+    def test_no_connection_gets_a_database_that_is_being_collected(self):
+        others = []
+
+        def connect_meanwhile(frame, event, _):
+            is_closing = frame.f_code.co_name == "__del__" and "_database" in frame.f_code.co_filename
+            if event == "call" and is_closing and not others:
+                others.append(kiln.dbapi.connect("db"))
+
+        connection = kiln.dbapi.connect("db")
+        connection.executescript("INSERT INTO t(a) VALUES (2)")
+        sys.setprofile(connect_meanwhile)
+        try:
+            connection.close()
+        finally:
+            sys.setprofile(None)
+        with contextlib.closing(others[0]) as other:
+            self.assertEqual(other.execute("SELECT count(*) FROM t").fetchall(), [(2,)])
 
     def test_readers_reuse_the_database_and_the_session(self):
         for module in kiln.dbapi, kiln.sqlite3:
