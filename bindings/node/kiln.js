@@ -50,12 +50,13 @@ function durabilityOf(name) {
 // The native side of a transaction, with the cursors that end with it (rule 1).
 class Session {
     #address;
+    #isQueued = false; // its concurrent commit waits for the Turn
     #owned; // a Set, from the first cursor on
     parked; // these three are for kiln_sql_pool.js
     failure;
     checkedWrites = 0;
     // Of a concurrent transaction.  verify() is called once it has the Turn: see guardNesting.
-    /** @type {{timeoutMs: number, verify: () => void, hasLost: boolean} | undefined} */
+    /** @type {{timeoutMs: number, verify: () => void, hasLost: boolean, commit?: Promise<any>} | undefined} */
     attempt;
 
     constructor(connection, address, kind, scoped) {
@@ -68,11 +69,11 @@ class Session {
     }
 
     get isOpen() {
-        return this.#address !== 0;
+        return this.#address !== 0 && !this.#isQueued;
     }
 
     handle() {
-        if (this.#address === 0)
+        if (!this.isOpen)
             throw new KilnError(K.STATE, 'the transaction has ended');
         this.parked?.unpark();
         if (this.failure !== undefined)
@@ -124,21 +125,28 @@ class Session {
         const {connection, attempt} = this;
         if (!attempt)
             return this.#commitWith((address) => connection.commitAsync(address, this));
+        if (!this.isOpen)
+            this.handle();
         try {
-            return await (await this.#startConcurrent(attempt)).durable;
+            attempt.commit = this.#startConcurrent(attempt).then(({durable}) => durable);
+            return await attempt.commit;
         } catch (error) {
             attempt.hasLost ||= error.status === K.CONFLICT;
             throw error;
+        } finally {
+            attempt.commit = undefined;
         }
     }
 
     async #startConcurrent({verify, timeoutMs}) {
         const {connection} = this;
         let admission;
+        this.#isQueued = true;
         await connection.writer.take(); // rule 3
         try {
             verify();
             admission = await connection.admitCommit(timeoutMs);
+            this.#isQueued = false;
             return await this.#commitWith((address) => connection.commitConcurrent(address, this));
         } finally {
             this.abort();
@@ -152,7 +160,7 @@ class Session {
     }
 
     abort() {
-        if (this.isOpen)
+        if (this.#address !== 0)
             this.end(addon.abort);
     }
 }
@@ -510,8 +518,7 @@ class Database {
                 session.attempt = {timeoutMs: writer.timeoutMs, verify, hasLost: false};
                 try {
                     const result = await runAsyncScope(this.#scope(txn), work);
-                    if (txn.isOpen)
-                        await txn.commitAsync();
+                    await (txn.isOpen ? txn.commitAsync() : session.attempt.commit);
                     return result;
                 } catch (error) {
                     if (!session.attempt.hasLost || error?.status !== K.CONFLICT)

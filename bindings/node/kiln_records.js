@@ -99,7 +99,7 @@ class Container {
         const place = nextPlace();
         try {
             pack(given);
-            return call(this.#session.handle(), this.#number, place, id, version);
+            return call(this.#session.handle(), this.#number, place, id, version, Number(this.#shape.microseconds));
         } finally {
             release(place);
         }
@@ -176,7 +176,7 @@ class Container {
         } finally {
             try {
                 for (const place of places)
-                    ids.push(this.#call(addon.recordAdd, place, 0, 0));
+                    ids.push(this.#call(addon.recordAdd, place, 0, 0, Number(this.#shape.microseconds)));
             } finally {
                 release(first);
             }

@@ -212,11 +212,24 @@ test('records come back as they were given', scratch((txn) => {
     Object.assign(record, {none: null, empty: []});
     assert.equal(list.add({...record, absent: undefined}, id), id);
     assert.deepEqual(list.getMany([id, 5]), [record, undefined]);
-    assert.ok(list.upsert(1, {born: -1n}) && !list.upsert(1, {born: -1n}));
+    const exact = people(txn, {microseconds: true});
+    assert.ok(exact.upsert(1, {born: -1n}) && !exact.upsert(1, {born: -1n}));
     assert.deepEqual(list.get(1), {born: new Date(-1)});
-    assert.deepEqual(people(txn, {microseconds: true}).get(1), {born: -1n});
+    assert.deepEqual(exact.get(1), {born: -1n});
     assert.deepEqual([...list.entries({from: 9, reverse: true})].map(([n]) => n), [1]);
     assert.ok(list.delete(1) && !list.delete(1) && list.count() === 1);
+}));
+
+test('only a declared type makes a time of a BigInt', scratch((txn) => {
+    const at = new Date(0), far = 2n ** 63n - 1n;
+    const lists = [[{a: at, counts: {a: 5n}}], [{'': at, '\t': 5n}], [{b: at}, {b: 5n}], [{c: [at, 5n]}],
+                   [{d: at}, {d: far}]];
+    lists.forEach((records, i) => {
+        const container = txn.container(`c${i}`, {create: true});
+        assert.deepEqual(container.getMany(container.addMany(records)), records);
+    });
+    txn.defineFields({declared: 'datetime'});
+    assert.deepEqual(people(txn).get(people(txn).add({declared: 0n})), {declared: at});
 }));
 
 test('patches are made all or not at all', scratch((txn) => {

@@ -80,6 +80,20 @@ test('a conflict of the function\'s own commit is repeated', async () => {
     db.close();
 });
 
+test('a concurrent function may leave its commit unawaited', async () => {
+    const db = fresh('unawaited');
+    let durable;
+    await db.writeConcurrent((txn) => {
+        increment(txn);
+        durable = txn.commitAsync();
+        assert.equal(txn.isOpen, false);
+        assert.throws(() => increment(txn), {code: 'KILN_STATE'});
+    });
+    assert.equal(db.read(countIn), 1);
+    await durable;
+    db.close();
+});
+
 test('an exception aborts a concurrent function, and records are refused by name', async () => {
     const db = fresh('refused'), own = new kiln.KilnError(21, 'mine');
     let calls = 0;

@@ -18,6 +18,8 @@ static const struct {
 
 /* ---- single values ---- */
 
+#define DATE_MS_MAX 8.64e15 /* the range of a Date */
+
 /* The type that a new field gets from this value, or 0 if no field can have it. */
 static kiln_type
 type_of(const struct cell *value)
@@ -83,7 +85,7 @@ addon_item_convert(const struct addon *addon, const struct cell *value, kiln_typ
     case KILN_BOOL: item_out->integer = value->size; break;
     case KILN_GROUP: break;
     case KILN_DATETIME:
-        if (!(fabs(value->real) <= 8.64e15)) /* the range of a Date; NaN is outside it */
+        if (!(fabs(value->real) <= DATE_MS_MAX)) /* NaN is outside the range too */
             return addon_fail(addon, ADDON_RANGE_ERROR, "%s %s is an invalid Date", kind, name);
         item_out->integer = (int64_t)value->real * 1000;
         break;
@@ -193,6 +195,15 @@ field_adopt(struct encoder *encoder, const struct cell *key, struct name *name, 
     return name;
 }
 
+/* Is this how the program has read a time, so that it may be writing that back? */
+static bool
+may_be_time(const struct encoder *encoder, const struct cell *value)
+{
+    if (value->type != CELL_INT)
+        return false;
+    return encoder->has_microseconds || fabs((double)value->integer) > DATE_MS_MAX * 1000;
+}
+
 /* The field for a value.  One that the value does not fit is widened if its type is inferred, or
  * replaced with a local one if it belongs to other containers. */
 static struct name *
@@ -206,7 +217,7 @@ field_fit(struct encoder *encoder, const struct cell *key, struct name *name,
         return field_define(encoder, key, type, 0);
     if (name->type == type || name->type == KILN_ANY)
         return name;
-    if (name->type == KILN_DATETIME && type == KILN_INT)
+    if (name->type == KILN_DATETIME && may_be_time(encoder, value))
         return field_adopt(encoder, key, name, type);
     if (name->type == KILN_INT && is_safe_integer(value))
         return field_adopt(encoder, key, name, type);

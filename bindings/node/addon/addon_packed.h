@@ -138,6 +138,7 @@ struct encoder {
     kiln_txn *txn;
     kiln_container container;
     uint64_t stamp;
+    bool has_microseconds; /* the program reads times as BigInt */
     bool has_hidden; /* a local field has replaced a shared one, so the caller must begin again */
 };
 

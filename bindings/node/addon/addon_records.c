@@ -8,7 +8,7 @@
 
 #include "bindings/node/addon/addon_packed.h"
 
-/* ---- writes: each is (txn, container, place, id, version) ---- */
+/* ---- writes: each is (txn, container, place, id, version, microseconds) ---- */
 
 struct write {
     struct encoder encoder;
@@ -19,14 +19,15 @@ struct write {
 static struct addon *
 write_read(napi_env env, napi_callback_info info, struct write *write_out)
 {
-    napi_value argv[5];
-    struct addon *addon = addon_enter(env, info, 5, argv);
+    napi_value argv[6];
+    struct addon *addon = addon_enter(env, info, 6, argv);
 
-    *write_out = (struct write){
-        .encoder = {addon, addon_pointer(env, argv[0]), .container = addon_uint32(env, argv[1])},
-        .input = addon_input(addon, argv[2]),
-        .id = addon_uint64(env, argv[3]),
-        .version = addon_uint64(env, argv[4])};
+    *write_out = (struct write){.encoder = {addon, addon_pointer(env, argv[0]),
+                                            .container = addon_uint32(env, argv[1]),
+                                            .has_microseconds = addon_uint32(env, argv[5]) != 0},
+                                .input = addon_input(addon, argv[2]),
+                                .id = addon_uint64(env, argv[3]),
+                                .version = addon_uint64(env, argv[4])};
     return addon;
 }
 
