@@ -45,7 +45,8 @@
     X(kiln_coll_open) X(kiln_container_define) X(kiln_container_find) X(kiln_field_name) \
     X(kiln_container_field_find) X(kiln_record_new) X(kiln_record_free) X(kiln_record_clear) \
     X(kiln_record_append) X(kiln_record_items_marked) X(kiln_record_version) X(kiln_record_get) \
-    X(kiln_record_add) X(kiln_record_upsert) X(kiln_record_update_if) X(kiln_record_cursor_next) \
+    X(kiln_record_add) X(kiln_record_upsert) X(kiln_record_update_if) X(kiln_record_patch) \
+    X(kiln_record_cursor_next) \
     X(kiln_record_cursor_prev) X(kiln_value_append) X(kiln_compare_swap) X(kiln_range_split) \
     X(kiln_put_many) X(kiln_get_many_into) X(kiln_delete_many) X(kiln_delete_blind) \
     X(kiln_cursor_open) X(kiln_cursor_close) \

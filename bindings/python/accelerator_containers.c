@@ -195,12 +195,93 @@ accelerator_fill(PyObject *module, PyObject *args)
                : NULL;
 }
 
+/* ---- patches --------------------------------------------------------------------------------- */
+
+/* What a kiln_edit points to. */
+struct edit_parts {
+    kiln_step path[KILN_RECORD_DEPTH_MAX + 1];
+    kiln_item key;
+};
+
+/* `given` is an Edit of kiln/_records.py, from which the result borrows. */
+static bool
+edit_read(const struct state *state, PyObject *given, struct edit_parts *parts, kiln_edit *edit_out)
+{
+    const size_t steps_max = sizeof(parts->path) / sizeof(parts->path[0]);
+    PyObject *steps, *values;
+
+    *edit_out = (kiln_edit){.path = parts->path};
+    if (!PyArg_ParseTuple(given, "IO!O", &edit_out->kind, &PyList_Type, &steps, &values))
+        return false;
+    if ((size_t)PyList_Size(steps) > steps_max) {
+        PyErr_Format(state->imports[IMPORT_TooBigError], "a field path has more than %zu names",
+                     steps_max);
+        return false;
+    }
+    for (Py_ssize_t i = 0; i < PyList_Size(steps); i++) {
+        kiln_step *step = &parts->path[edit_out->path_count++];
+
+        if (!PyArg_ParseTuple(PyList_GetItem(steps, i), "II", &step->field, &step->nth))
+            return false;
+    }
+    if (PyBytes_Check(values)) {
+        parts->key = (kiln_item){.type = KILN_MARK, .integer = KILN_MARK_KEY};
+        edit_out->items = &parts->key;
+        edit_out->item_count = 1;
+        return slice_read(values, &parts->key.data);
+    }
+    if ((PyObject *)Py_TYPE(values) == (PyObject *)state->types[TYPE_ITEMS]) {
+        edit_out->items = ((struct items *)values)->array;
+        edit_out->item_count = ((struct items *)values)->count;
+    }
+    return true;
+}
+
+/* `args` is (dictionary, id, a list of edits, version).  It runs inside a call of the transaction. */
+static PyObject *
+accelerator_patch(PyObject *module, PyObject *const *args, Py_ssize_t count)
+{
+    const struct state *state = PyModule_GetState(module);
+    kiln_txn *txn = arguments_check("patch", count, 4, 4) ? dictionary_txn(state, args[0]) : NULL;
+    uint32_t container;
+    uint64_t id, version;
+
+    if (txn == NULL || !attribute_read(state, args[0], NAME_container, &container))
+        return NULL;
+    if (!unsigned_read(state, args[1], &id) || !unsigned_read(state, args[3], &version))
+        return NULL;
+    const Py_ssize_t edit_count = PyList_Size(args[2]);
+
+    if (edit_count < 0)
+        return NULL;
+    kiln_edit *edits = PyMem_Malloc((size_t)edit_count * sizeof(*edits));
+    struct edit_parts *parts = PyMem_Malloc((size_t)edit_count * sizeof(*parts));
+    bool ok = edits != NULL && parts != NULL;
+
+    if (!ok)
+        PyErr_NoMemory();
+    for (Py_ssize_t i = 0; ok && i < edit_count; i++)
+        ok = edit_read(state, PyList_GetItem(args[2], i), &parts[i], &edits[i]);
+    if (ok) {
+        PyThreadState *saved = PyEval_SaveThread();
+        const kiln_status status =
+            lib.kiln_record_patch(txn, container, id, edits, (size_t)edit_count, &version);
+
+        PyEval_RestoreThread(saved);
+        ok = status_check(state, status);
+    }
+    PyMem_Free(edits);
+    PyMem_Free(parts);
+    return ok ? PyLong_FromUnsignedLongLong(version) : NULL;
+}
+
 PyMethodDef container_functions[] = {
     {"_record_get", METHOD(accelerator_get), METH_FASTCALL, NULL},
     {"_record_step", METHOD(accelerator_step), METH_FASTCALL, NULL},
     {"_record_add", METHOD(accelerator_add), METH_FASTCALL, NULL},
     {"_record_put", METHOD(accelerator_put), METH_FASTCALL, NULL},
     {"_record_replace", METHOD(accelerator_replace), METH_FASTCALL, NULL},
+    {"_record_patch", METHOD(accelerator_patch), METH_FASTCALL, NULL},
     {"fill_record", accelerator_fill, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -112,8 +112,6 @@ KILN_LOSS_RECORDS = 7
 KILN_LOSS_UNPLACED = 4
 KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
-KILN_MARK = 9
-KILN_MARK_KEY = 4
 KILN_MEASURE_ALL = 2
 KILN_MEASURE_SAMPLE = 1
 KILN_MEMORY = 8192
@@ -383,18 +381,6 @@ class kiln_copy_options(ct.Structure):
         ("warn", kiln_copy_options_warn),
         ("secret", ct.c_void_p),
         ("flags", ct.c_uint64),
-    ]
-
-
-class kiln_edit(ct.Structure):
-    _fields_ = [
-        ("kind", ct.c_uint32),
-        ("path_count", ct.c_uint32),
-        ("path", ct.c_void_p),
-        ("items", ct.c_void_p),
-        ("item_count", ct.c_size_t),
-        ("record", ct.c_void_p),
-        ("reserved", ct.c_uint64 * 2),
     ]
 
 
@@ -854,13 +840,6 @@ class kiln_stat(ct.Structure):
     ]
 
 
-class kiln_step(ct.Structure):
-    _fields_ = [
-        ("field", ct.c_uint32),
-        ("nth", ct.c_uint32),
-    ]
-
-
 class kiln_token(ct.Structure):
     _fields_ = [
         ("term", ct.c_uint64),
@@ -1084,8 +1063,6 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_record_get_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p, ct.c_void_p]),
     "kiln_record_new": (ct.c_int, [ct.c_void_p]),
-    "kiln_record_patch": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
-        ct.c_size_t, ct.c_void_p]),
     "kiln_record_upsert_by": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p,
         ct.c_void_p, ct.c_void_p]),
     "kiln_records_flush": (ct.c_int, [ct.c_void_p]),

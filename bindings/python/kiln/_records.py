@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 FieldPath = str | Sequence[str | int]
 Steps = list[tuple[str, int | None]]
+# Its kind, its fields with their occurrences, and its values or else a key to remove.
+Edit = tuple[int, list[tuple[int, int]], Items | bytes | None]
 
 BATCH = 256  # records in one call of the library
 
@@ -54,13 +56,21 @@ def _record_replace(container: "Container", record_id: int, values: Values, vers
                     /) -> int: ...
 
 
+@accelerated
+def _record_patch(dictionary: Dictionary, record_id: int, edits: list[Edit], version: int,
+                  /) -> int:
+    """Unlike those above, it runs inside of a call of the transaction."""
+
+
 def pointers(records: Sequence[ct.c_void_p]) -> "ct.Array[ct.c_void_p]":
     return (ct.c_void_p * len(records))(*records)
 
 
 def _steps(path: FieldPath) -> Steps:
+    if isinstance(path, str):
+        return [(path, None)]
     steps: Steps = []
-    for step in [path] if isinstance(path, str) else path:
+    for step in path:
         if isinstance(step, str):
             steps.append((step, None))
         elif steps and steps[-1][1] is None and -1 <= step < c.KILN_EVERY:
@@ -260,61 +270,52 @@ class Container(MutableMapping[int, Record], ContainerExports):
 
         A mapping sets each of its fields.  `version` and the result are as for replace().
         """
-        if not isinstance(patch, Patch):
-            values, patch = patch, Patch()
-            for name, value in values.items():
-                patch.set(name, value)
-        kept: list[object] = []
-        defined = self._dictionary.defined
-        edits = self._edits(patch, kept)
-        if self._dictionary.defined != defined:  # a later edit may hide an earlier one's field
-            edits = self._edits(patch, kept)
-        inout = ct.c_uint64(unsigned(version))
-        check(lib.kiln_record_patch(self._txn, self._number, unsigned(record_id),
-                                    (c.kiln_edit * len(edits))(*edits), len(edits),
-                                    ct.byref(inout)))
-        return inout.value
+        if isinstance(patch, Patch):
+            given = patch._edits
+        else:
+            given = [(c.KILN_EDIT_SET if has_value(value) else c.KILN_EDIT_REMOVE, _steps(name),
+                      value) for name, value in patch.items()]
+        dictionary = self._dictionary
+        defined = dictionary.defined
+        edits = self._edits(given)
+        if dictionary.defined != defined:  # a later edit may hide an earlier one's field
+            edits = self._edits(given)
+        return _record_patch(dictionary, record_id, edits, version)
 
-    def _edits(self, patch: Patch, kept: list[object]) -> list[c.kiln_edit]:
-        return [edit for step in patch._edits if (edit := self._edit(*step, kept)) is not None]
+    def _edits(self, given: list[tuple[int, Steps, Any]]) -> list[Edit]:
+        return [edit for each in given if (edit := self._edit(*each)) is not None]
 
-    def _edit(self, kind: int, steps: Steps, value: Any, kept: list[object]) -> c.kiln_edit | None:
+    def _edit(self, kind: int, steps: Steps, value: Any) -> Edit | None:
         dictionary, (name, nth), makes = self._dictionary, steps[-1], kind != c.KILN_EDIT_REMOVE
         if not makes and nth is None and not dictionary.knows(name):
-            return self._key_removal(steps, kept)
-        whole = kind == c.KILN_EDIT_SET and nth is None
+            return self._key_removal(steps)
         if kind == c.KILN_EDIT_INCREMENT:  # it widens no field
             field, wanted = dictionary.find(name, value)
             wanted = c.KILN_ANY if wanted == c.KILN_DOUBLE else wanted  # the amount stays an int
             items = Items()
             items.add(field, fitting(name, wanted, value), value)
-        elif whole:
+        elif not makes:
+            items = None
+        elif kind == c.KILN_EDIT_SET and nth is None:
             items = dictionary.flatten({name: value})
         else:
             items = dictionary.occurrences(name, value)
-        path = [(dictionary.find(group, {} if makes else None)[0], at or 0)
-                for group, at in steps[:-1]]
+        path = []
+        for group, at in steps[:-1]:
+            path.append((dictionary.find(group, {} if makes else None)[0], at or 0))
         if nth is None and kind in (c.KILN_EDIT_SET, c.KILN_EDIT_REMOVE):
             nth = c.KILN_EVERY
         if kind != c.KILN_EDIT_APPEND:
             path.append((dictionary.find(name)[0], nth or 0))
-        array = (c.kiln_step * len(path))(*(c.kiln_step(*step) for step in path))
-        kept += array, items
-        return c.kiln_edit(kind=kind, path_count=len(path), path=ct.addressof(array),
-                           items=items.address() if makes else None, item_count=len(items))
+        return kind, path, items
 
-    def _key_removal(self, steps: Steps, kept: list[object]) -> c.kiln_edit | None:
+    def _key_removal(self, steps: Steps) -> Edit | None:
         """A name without a field may still have a null or an array without values."""
-        groups, key = steps[:-1], ct.create_string_buffer(steps[-1][0].encode())
+        groups = steps[:-1]
         if not all(self._dictionary.knows(group) for group, _ in groups):
             return None
-        path = (c.kiln_step * len(groups))(*(c.kiln_step(self._dictionary.find(group)[0], at or 0)
-                                             for group, at in groups))
-        mark = c.kiln_item(type=c.KILN_MARK, integer=c.KILN_MARK_KEY,
-                           data=c.kiln_slice(ct.addressof(key), len(key) - 1))
-        kept += path, mark, key
-        return c.kiln_edit(kind=c.KILN_EDIT_REMOVE, path_count=len(groups), path=ct.addressof(path),
-                           items=ct.addressof(mark), item_count=1)
+        path = [(self._dictionary.find(group)[0], at or 0) for group, at in groups]
+        return c.KILN_EDIT_REMOVE, path, steps[-1][0].encode()
 
     def scan(self, start: int | None = None, stop: int | None = None, *,
              reverse: bool = False) -> Iterator[Record]:

@@ -2,7 +2,6 @@
 """Operations on a single key, which the accelerator runs."""
 import contextlib
 import copy
-import ctypes
 import gc
 import importlib.util
 import operator
@@ -21,7 +20,7 @@ from typing import Any
 from unittest import mock
 
 import kiln
-from kiln import _accelerate, _library, _native
+from kiln import _accelerate, _native, _records
 from support import Case
 
 
@@ -105,13 +104,9 @@ class SingleKeys(Case):
 
     def test_a_member_that_another_language_has_inserted_into_an_array(self) -> None:
         things = self.txn.container("things", create=True)
-        number, kept = things.add({"a": [1, None, 2]}), list[object]()
-        edit = things._edit(_native.KILN_EDIT_INSERT, [("a", 1)], 0, kept)
-        items = things._dictionary.flatten({"b": 3})
-        assert edit is not None
-        edit.items, edit.item_count = items.address(), len(items)
-        _library.check(_library.lib.kiln_record_patch(things._txn, things._number, number,
-                                                      ctypes.byref(edit), 1, None))
+        number, dictionary = things.add({"a": [1, None, 2]}), things._dictionary
+        path, items = [(dictionary.find("a")[0], 1)], dictionary.flatten({"b": 3})
+        _records._record_patch(dictionary, number, [(_native.KILN_EDIT_INSERT, path, items)], 0)
         self.assertEqual(things[number], {"a": [1, None, 2], "b": 3})
 
     def test_a_patch_that_gives_its_container_a_field_of_its_own(self) -> None:
