@@ -2,8 +2,9 @@
 /*
  * engine/open/first_write.h -- an open leaves the preparations for writing to its first write.
  *
- * Before a database writes, it syncs its directories (names.h), strikes out the close note, and gives
- * the log a new fencing token.  An open that finds everything as a close has left it *defers* them.
+ * Before a database writes, it syncs its directories (names.h), strikes out the close note, and
+ * gives the log a new fencing token.  An open that finds everything as a close has left it *defers*
+ * these steps.
  *
  * 1. Until then the close note stays true: the log does not grow, and no header is written.  So a
  *    crash needs no recovery, and a close has nothing to sync.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/open/test_names.c -- an open syncs directories only if they may have changed. */
+/* tests/unit/engine/open/test_names.c -- an open syncs only the directories that need it. */
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
