@@ -41,11 +41,14 @@ OTHER_STATEMENTS = re.compile(
     r"legacy_alter|query_only|user_version|application_id|table_x?info|index_(list|x?info)))|"
     r"\*\s+FROM\s+(\w+\.)?sqlite_(master|schema)", re.I | re.S)
 VARYING = re.compile(r"\brandom(blob)?\s*\(|'now'|\bcurrent_(time|date)", re.I)
+QUERY = re.compile("SELECT|WITH(?!.*(INSERT|UPDATE|DELETE))", re.I | re.S)
 READS = re.compile(r"SELECT|VALUES|PRAGMA|BEGIN|SAVEPOINT", re.I)
 # These are most of the statements, and the next comparison of the tables covers them.
 ADDS = re.compile(r"INSERT INTO \w+(\([\w, ]*\))?\s*VALUES(?!.*CONFLICT)", re.I | re.S)
 COMMENTS = re.compile(r"(\s+|--[^\n]*|/\*.*?\*/)*", re.S)
 ATTACH = re.compile(r"^ATTACH\b.*\bAS\b", re.I | re.S)
+# kiln merges such a query into the one around it.
+RESPELLED = "WITH respelled AS ({}\n) SELECT * FROM respelled WHERE 1"
 Outcome = collections.namedtuple("Outcome", "rows error")
 
 
@@ -222,7 +225,7 @@ class Replay:
 
     def depends_on_plan(self, text, values, theirs):
         """Does SQLite itself give another result if it scans its tables backwards?"""
-        if not re.match("SELECT|WITH(?!.*(INSERT|UPDATE|DELETE))", text, re.I | re.S):
+        if not QUERY.match(text):
             return False
         self.theirs.run("PRAGMA reverse_unordered_selects = ON")
         backwards = self.theirs.run(text, values)
@@ -260,6 +263,8 @@ class Replay:
                 continue
             text = ATTACH.sub("ATTACH ':memory:' AS", text)
             is_alike = self.compare(text, values)
+            if is_alike and QUERY.match(text):
+                self.compare(RESPELLED.format(text), values)
             if self.ours.db.in_transaction != self.theirs.db.in_transaction:
                 if is_alike:
                     self.differ("transaction", text, self.ours.db.in_transaction, "the opposite")
