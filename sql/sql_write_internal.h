@@ -108,9 +108,13 @@ struct sql_write {
 /* Any statement is accepted. */
 kiln_status sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out);
 void sql_write_free(struct sql_write *write);
-/* Starts the text of a query on the table of one row, with the statement's WITH clause. */
-kiln_status sql_part_begin(const struct sql_write *write, const struct sql_node *statement,
-                           sqlite3_str *part);
+
+/* ---- sql_shared_with.c ----------------------------------------------------------------------- */
+
+/* Ends the text of a query for `part`, so that it finds the same rows in the statement's WITH as
+ * the other clauses do.  `with` may be NULL.  errors: KILN_INVALID (that is impossible). */
+kiln_status sql_shared_with_keep(const struct sql_write *write, const struct sql_node *with,
+                                 const struct sql_node *part, sqlite3_str *text);
 
 /* ---- sql_run.c ------------------------------------------------------------------------------- */
 
@@ -409,6 +413,13 @@ bool sql_operand_collates(const struct sql_node *use, bool binary,
                           const struct sql_node **leaking_out);
 /* Puts such a node into a subquery.  False if that would change its value. */
 bool sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *node);
+/* For a name in a comparison: the OLD.x or NEW.x that has this alias in its SELECT, unless a table
+ * there has such a column; or NULL.  *is_certain_out is false if a view or subquery may have one. */
+const struct sql_node *sql_operand_aliased(kiln_sql *sql, const struct sql_node *name,
+                                           bool *is_certain_out);
+/* A result that is only OLD.x, NEW.x or excluded.x gets the alias x in a subquery (sql_edits.h).
+ * errors: KILN_INVALID (that could hide another x). */
+kiln_status sql_operand_name_check(kiln_sql *sql, const struct sql_node *use);
 
 static inline bool
 sql_token_names_row(struct sql_token at)

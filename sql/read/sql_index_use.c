@@ -410,6 +410,18 @@ out:
 
 /* ---- keys in place of their expressions ------------------------------------------------------ */
 
+/* Does the table's name lead to its hidden columns, and to no other source? */
+static bool
+is_plainly_named(const struct sql_sources *sources, const struct sql_source *source)
+{
+    const struct sql_token name = sql_source_name(source->node);
+
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
+        if (at != source && at->scope == source->scope && sql_source_is_named(at, name))
+            return false;
+    return source->node->parent->parent->kind != TREE_SOURCE; /* no parentheses enclose it */
+}
+
 /* A key is null where its table has no row, and so must be the expression, unless `has_row`. */
 static void
 key_replace(struct hinter *hinter, const struct sql_node *value, bool has_row, const char *suffix)
@@ -420,6 +432,8 @@ key_replace(struct hinter *hinter, const struct sql_node *value, bool has_row, c
     const int key = source != NULL ? key_find(source->table, template_of(value).hash, first) : -1;
 
     if (key < 0 || sql_node_has(source->node, TREE_INDEXED))
+        return;
+    if (!is_plainly_named(&hinter->tracer.sources, source))
         return;
     const struct sql_token table = sql_source_name(source->node);
     sql_edit_replace(&hinter->edits, value->span,

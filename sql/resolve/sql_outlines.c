@@ -63,6 +63,8 @@ star_only_passes(const struct sql_node *star)
     const struct sql_node *select = star->parent->parent->parent, *query = select->parent;
     const struct sql_node *from = sql_node_child(select, TREE_FROM);
 
+    if (select->kind != TREE_SELECT) /* it is that of a RETURNING */
+        return false;
     return from != NULL && from->count == 1 && !sql_node_has(from->first, TREE_FROM) &&
            select->first->count == 1 && !select->is_distinct &&
            sql_node_child(select, TREE_GROUP) == NULL && query->count == 1 &&

@@ -487,25 +487,34 @@ row_next(const struct sql_node *last, const struct sql_node *row)
     return row->parent != last ? row->parent->next->first : NULL;
 }
 
-/* A qualified key of the ORDER BY no longer matches a result that is converted, so it becomes the
- * number of that result. */
+static bool
+key_repeats(const struct sql_node *key, const struct sql_node *value)
+{
+    if (key->kind != TREE_COLUMN)
+        return sql_values_alike(key, value);
+    if (value->kind != TREE_COLUMN || !sql_tokens_name_alike(value->name, key->name))
+        return false;
+    return value->qualifier.size == 0 || sql_tokens_name_alike(value->qualifier, key->qualifier);
+}
+
+/* A key of the ORDER BY that is more than a name no longer matches a result that is converted, so
+ * it becomes the number of that result. */
 static void
 key_renumber(struct corrector *corrector, const struct sql_node *key, const struct sql_node *last,
              struct sql_origins wanted)
 {
     key = key->first->kind == TREE_COLLATE ? key->first->first : key->first;
-    if (key->kind != TREE_COLUMN || key->qualifier.size == 0)
+    if (!sql_node_has(key, TREE_COLUMN) || (key->kind == TREE_COLUMN && key->qualifier.size == 0))
         return;
+    if (sql_node_has(key, TREE_PARAMETER) || sql_node_has(key, TREE_COMPARE))
+        return; /* it must keep its parameters, and may have edits of its own */
     for (const struct sql_node *row = NULL; (row = row_next(last, row)) != NULL;) {
         if (row->kind != TREE_RESULTS || row->count != wanted.count)
             continue;
         SQL_EACH_CHILD (result, row) {
-            const struct sql_node *value = result->first;
             const uint32_t place = sql_node_place(result);
 
-            if (value->kind != TREE_COLUMN || !sql_tokens_name_alike(value->name, key->name) ||
-                (value->qualifier.size > 0 &&
-                 !sql_tokens_name_alike(value->qualifier, key->qualifier)))
+            if (!key_repeats(key, result->first))
                 continue;
             if (wanted.items[place].mixed || wanted.items[place].widened.column != NULL)
                 sql_edit_replace(&corrector->edits, key->span, sqlite3_mprintf(" %u ", place + 1));

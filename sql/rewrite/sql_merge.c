@@ -318,9 +318,9 @@ is_captured(const struct merge *merge, const struct sql_node *use, const struct 
     const struct sql_node *scope = use;
 
     if (meant == NULL && output_find(merge, name) != NULL)
-        return true; /* a table of WITH sees the names around its reader */
-    if (use->qualifier.size > 0)
-        return false;
+        return true;             /* a table of WITH sees the names around its reader */
+    if (use->qualifier.size > 0) /* such as the rowid of the subquery */
+        return meant == NULL && sql_source_is_named(merge->source, use->qualifier);
     while (meant != NULL && (scope = sql_scope_of(scope)) != merge->outer)
         if (scope == NULL || scope == meant->scope)
             return false;
@@ -343,6 +343,31 @@ may_mean_star(const struct merge *merge, const struct sql_node *use)
     return false;
 }
 
+/* The tracer passes over names that it does not know, such as the rowid or the hidden columns of a
+ * function.  So a use in a nested query may pass only tables. */
+static bool
+means_output_for_certain(const struct merge *merge, const struct sql_node *use)
+{
+    const struct sql_sources *sources = merge->sources;
+
+    if (use->qualifier.size > 0 && use->qualifier.text != use->span.text) /* it has a schema */
+        return false;
+    for (const struct sql_node *up = use; up != NULL && up != merge->outer->parent; up = up->parent)
+        if (up->kind == TREE_COMMON) /* its names mean what they do at each of its readers */
+            return false;
+    for (const struct sql_node *scope = use; (scope = sql_scope_of(scope)) != merge->outer;) {
+        if (scope == NULL)
+            return false;
+        for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++) {
+            if (at->scope != scope || !sql_source_is_named(at, use->qualifier))
+                continue;
+            if (!sql_source_is_own(sources->sql, at) || sql_token_names_rowid(use->name))
+                return false;
+        }
+    }
+    return true;
+}
+
 static bool
 use_replace(struct merge *merge, const struct sql_node *use)
 {
@@ -358,16 +383,17 @@ use_replace(struct merge *merge, const struct sql_node *use)
     const struct output *output = output_find(merge, name);
     const struct sql_node *result = use->parent;
 
-    if (output == NULL || may_mean_star(merge, use))
+    if (output == NULL || may_mean_star(merge, use) || !means_output_for_certain(merge, use))
         return false;
     if (!output->is_column && !takes_expression(use))
         return false;
     sql_edit_replace(&merge->edits, use->span, sqlite3_mprintf("%s", output->value));
     while (result->kind == TREE_PARENS || result->kind == TREE_COLLATE)
         result = result->parent;
-    if (result->kind == TREE_RESULT && result->name.size == 0)
-        sql_edit_append(&merge->edits, result->span.end, sqlite3_mprintf(" AS \"%w\" ", name));
-    return true;
+    if (result->kind != TREE_RESULT || result->name.size > 0)
+        return true;
+    sql_edit_append(&merge->edits, result->span.end, sqlite3_mprintf(" AS \"%w\" ", name));
+    return sql_result_named(result->parent->parent, use->name) == NULL; /* it would hide that one */
 }
 
 static bool

@@ -118,19 +118,21 @@ names_keep(struct sql_edits *edits, const struct sql_node *top)
         if (result->name.size > 0 || value->kind == TREE_STAR ||
             !is_edited(edits, count, value->span))
             continue;
-        if (edits->names_columns && sql_node_uncollated(value)->kind == TREE_COLUMN)
+        const struct sql_node *core = sql_node_uncollated(value);
+        const bool is_read = query->kind == TREE_QUERY && (query->parent->kind == TREE_SOURCE ||
+                                                           query->parent->kind == TREE_COMMON);
+
+        if (edits->names_columns && core->kind == TREE_COLUMN)
             continue;
-        if (value->kind != TREE_COLUMN) {
+        if ((is_read ? core : value)->kind != TREE_COLUMN) {
             char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
 
             sql_edit_append(edits, value->span.end,
                             name != NULL ? sqlite3_mprintf(" AS \"%w\" ", name) : NULL);
             sqlite3_free(name);
-        } else if (query->kind == TREE_QUERY &&
-                   (query->parent->kind == TREE_SOURCE || query->parent->kind == TREE_COMMON ||
-                    sql_query_select(query) == NULL)) {
+        } else if (is_read || (query->kind == TREE_QUERY && sql_query_select(query) == NULL)) {
             sql_edit_append(edits, value->span.end,
-                            sqlite3_mprintf(" AS %.*s ", (int)value->name.size, value->name.text));
+                            sqlite3_mprintf(" AS %.*s ", (int)core->name.size, core->name.text));
         }
     }
 }

@@ -51,32 +51,45 @@ excluded_column(const struct compiler *compiler, const struct sql_node *node)
 }
 
 /* The column kiln$row makes a subquery with excluded.x depend on the row. */
-static void
+static kiln_status
 expression_append(const struct compiler *compiler, const struct sql_node *value)
 {
     const struct sql_table *table = compiler->write->table;
-    const char *done = value->span.text;
+    struct sql_edits edits = {0};
+    char *text;
+    kiln_status rc = KILN_OK;
 
     SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN)) {
-        int column = excluded_column(compiler, at);
+        const int column = excluded_column(compiler, at);
+
         if (column == NOT_EXCLUDED)
             continue;
-        sqlite3_str_appendf(compiler->query, "%.*s ", (int)(at->span.text - done), done);
-        bool noted =
-            column >= 0 && sql_column_note(table, &table->columns[column], compiler->query);
-        sqlite3_str_appendf(compiler->query, "kiln$excluded(%d, " SQL_ROW_COLUMN ")%s", column,
+        SQL_TRY(sql_operand_name_check(table->sql, at));
+        sqlite3_str *call = sqlite3_str_new(NULL);
+
+        sqlite3_str_appendall(call, " ");
+        const bool noted = column >= 0 && sql_column_note(table, &table->columns[column], call);
+
+        sqlite3_str_appendf(call, "kiln$excluded(%d, " SQL_ROW_COLUMN ")%s", column,
                             noted ? ")" : "");
-        done = at->span.end;
+        sql_edit_replace(&edits, at->span, sqlite3_str_finish(call));
     }
-    sqlite3_str_append(compiler->query, done, (int)(value->span.end - done));
+out:
+    rc = sql_edits_print(table->sql, &edits, value, rc, &text);
+    if (rc == KILN_OK)
+        sqlite3_str_appendall(compiler->query, text);
+    sqlite3_free(text);
+    return rc;
 }
 
-static void
+static kiln_status
 operand_append(const struct compiler *compiler, const struct sql_node *value)
 {
     sqlite3_str_appendall(compiler->query, "(");
-    expression_append(compiler, value);
+    const kiln_status rc = expression_append(compiler, value);
+
     sqlite3_str_appendall(compiler->query, ")");
+    return rc;
 }
 
 static kiln_status
@@ -115,8 +128,7 @@ single_add(struct compiler *compiler, const struct sql_node *name, const struct 
 
     result_begin(compiler);
     compiler->result_count++;
-    operand_append(compiler, value);
-    return rc;
+    return rc == KILN_OK ? operand_append(compiler, value) : rc;
 }
 
 /* One evaluation of the subquery must give all its columns, so a function keeps them. */
@@ -135,7 +147,7 @@ subquery_add(struct compiler *compiler, const struct sql_node *names, const stru
     }
     compiler->result_count++;
     sqlite3_str_appendall(compiler->query, ") AS ");
-    expression_append(compiler, query);
+    SQL_TRY(expression_append(compiler, query));
     sqlite3_str_appendf(compiler->query, " SELECT kiln$keep(%u", first);
     for (uint32_t i = 0; i < count; i++)
         sqlite3_str_appendf(compiler->query, ", c%u", i);
@@ -172,21 +184,26 @@ out:
 static kiln_status
 query_write(struct compiler *compiler, const struct sql_node *part, char **text_out)
 {
+    const struct sql_node *with = sql_node_child(compiler->statement, TREE_WITH);
     char row[SQL_ROW_NAME_BYTES];
     kiln_status rc;
 
     compiler->query = sqlite3_str_new(NULL);
-    SQL_TRY(sql_part_begin(compiler->write, compiler->statement, compiler->query));
+    SQL_TRY(sql_one_row_register(compiler->write->table));
+    if (with != NULL)
+        SQL_TRY(expression_append(compiler, with));
+    sqlite3_str_appendall(compiler->query, " ");
     if (part->kind == TREE_SET) {
         SQL_EACH_CHILD (assignment, part)
             SQL_TRY(assignment_add(compiler, assignment));
     } else {
         sqlite3_str_appendall(compiler->query, "SELECT NOT NOT ");
-        operand_append(compiler, part->first);
+        SQL_TRY(operand_append(compiler, part->first));
     }
     sqlite3_str_appendf(compiler->query, " FROM %s AS %.*s",
                         sql_row_name(compiler->write->table, row), (int)compiler->row_name.size,
                         compiler->row_name.text);
+    rc = sql_shared_with_keep(compiler->write, with, part, compiler->query);
 out:
     return sql_text_finish(compiler->write->sql, compiler->query, rc, text_out);
 }

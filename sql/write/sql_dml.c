@@ -153,16 +153,6 @@ has_json(const struct sql_node *clause)
 
 /* ---- upserts and RETURNING ------------------------------------------------------------------- */
 
-kiln_status
-sql_part_begin(const struct sql_write *write, const struct sql_node *statement, sqlite3_str *part)
-{
-    const struct sql_node *with = sql_node_child(statement, TREE_WITH);
-
-    if (with != NULL)
-        sqlite3_str_appendf(part, "%.*s ", SQL_SPAN(with->span));
-    return sql_one_row_register(write->table);
-}
-
 static void
 span_drop(struct compiler *compiler, struct sql_span span)
 {
@@ -260,11 +250,15 @@ returning_compile(struct compiler *compiler)
     struct sql_write *write = compiler->write;
     sqlite3_str *text = sqlite3_str_new(NULL);
     char row[SQL_ROW_NAME_BYTES], *query;
-    kiln_status rc = sql_part_begin(write, compiler->statement, text);
+    kiln_status rc = sql_one_row_register(write->table);
 
+    if (compiler->with != NULL)
+        sqlite3_str_appendf(text, "%.*s ", SQL_SPAN(compiler->with->span));
     span_drop(compiler, (struct sql_span){results->name.text, results->span.end});
     sqlite3_str_appendf(text, "SELECT %.*s FROM %s AS \"%w\"", SQL_SPAN(results->span),
                         sql_row_name(write->table, row), write->table->name);
+    if (rc == KILN_OK)
+        rc = sql_shared_with_keep(write, compiler->with, results, text);
     write->returning_counts = counts_rows(results);
     write->returning_reads = has_subquery(results);
     write->returning_restarts =

@@ -18,6 +18,7 @@
  *
  *     b = ?1 OR iif(((SELECT 'x' = (?1 COLLATE NOCASE))), b, '') = 'y'
  */
+#include "sql/resolve/sql_functions.h"
 #include "sql/resolve/sql_sources.h"
 #include "sql/resolve/sql_varying.h"
 #include "sql/sql_write_internal.h"
@@ -72,17 +73,29 @@ operand_kind(const struct sql_node *value)
     return sql_token_names_row(value->qualifier) ? ROW_VALUE : COLUMN;
 }
 
-/* A value of a row value, or of the first row of a query; NULL if there is none. */
+/* SQLite takes the collations of a compared query from its last row. */
+static const struct sql_node *
+last_row_of(const struct sql_node *query)
+{
+    const struct sql_node *last = query->first;
+
+    SQL_EACH_CHILD (arm, query)
+        if (arm->kind == TREE_SELECT || arm->kind == TREE_VALUES)
+            last = arm;
+    return last->kind == TREE_VALUES ? last->last : last->first;
+}
+
+/* A value of a row value or a query, or the star that may give it; NULL if there is none. */
 static const struct sql_node *
 item_of(const struct sql_node *list, uint32_t place)
 {
-    if (list->kind == TREE_QUERY)
-        list = (list->first->kind == TREE_WITH ? list->first->next : list->first)->first;
-    const struct sql_node *item = list->first;
+    SQL_EACH_CHILD (item, list->kind == TREE_QUERY ? last_row_of(list) : list) {
+        const struct sql_node *value = item->kind == TREE_RESULT ? item->first : item;
 
-    while (item != NULL && place-- > 0)
-        item = item->next;
-    return item != NULL && item->kind == TREE_RESULT ? item->first : item;
+        if (place-- == 0 || value->kind == TREE_STAR)
+            return value;
+    }
+    return NULL;
 }
 
 /* `part` is the place in a row value, or -1. */
@@ -153,17 +166,28 @@ rows_find(const kiln_sql *sql, const struct sql_node *node, const struct sql_nod
     return *table_out != NULL || !has_rows;
 }
 
-/* A subquery would take over count(*) or a window, and would call random() only once.  A COLLATE of
+/* Is it an aggregate that belongs to the innermost query, because it names no column? */
+static bool
+aggregates_anywhere(kiln_sql *sql, const struct sql_node *call)
+{
+    if (!sql_call_aggregates(sql, call))
+        return false;
+    SQL_EACH_NODE (at, call, TREE_BIT(TREE_COLUMN))
+        if (operand_kind(at) == COLUMN)
+            return false;
+    return true;
+}
+
+/* A subquery would take over such an aggregate or a window, and would call random() only once.  A COLLATE of
  * the trigger's own text must still leak, so it is repeated after the subquery. */
 bool
 sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *node)
 {
-    static const char *const counts[] = {"count", NULL};
     const struct sql_node *own = collate_find(node);
     const struct sql_node *table = NULL;
 
     for (const struct sql_node *at = node; at != NULL;) {
-        if (at->kind == TREE_WINDOW || sql_node_calls(at, counts) || sql_node_calls_random(at) ||
+        if (at->kind == TREE_WINDOW || aggregates_anywhere(sql, at) || sql_node_calls_random(at) ||
             (sql_call_varies(sql, at) && !rows_find(sql, node, &table)))
             return false;
         at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(node, at);
@@ -191,11 +215,13 @@ result_collates(const struct sql_node *item, bool binary)
 
     if (query->kind != TREE_QUERY || (arm->kind == TREE_VALUES && query->span.text[0] != '('))
         return false;
-    if (query->parent->kind != TREE_IN || query == query->parent->first)
+    const bool is_compared_row = query->parent->kind == TREE_COMPARE && item->parent->count > 1;
+
+    if ((query->parent->kind != TREE_IN && !is_compared_row) || query == query->parent->first)
         return !binary || (arm->kind == TREE_SELECT ? sql_query_select(query) == NULL
                                                     : arm != query->first || arm->next != NULL);
     const struct sql_node *left = query->parent->first;
-    const bool is_row = sql_node_bare(left)->kind == TREE_ROW;
+    const bool is_row = item->parent->count > 1;
 
     return !binary && part_kind(left, is_row ? (int)sql_node_place(item) : -1) == PLAIN;
 }
@@ -247,4 +273,91 @@ sql_operand_collates(const struct sql_node *use, bool binary, const struct sql_n
 
     *leaking_out = collates && leaks(up) ? up : NULL;
     return collates;
+}
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+enum presence { ABSENT, POSSIBLE, PRESENT };
+
+/* Does a source of the SELECT have a column of this name? */
+static enum presence
+column_presence(kiln_sql *sql, const struct sql_node *select, struct sql_token token)
+{
+    const struct sql_node *from = sql_node_child(select, TREE_FROM);
+    enum presence presence = ABSENT;
+    char name[SQL_NAME_BYTES];
+
+    if (from == NULL || !sql_token_name(token, name))
+        return ABSENT;
+    SQL_EACH_CHILD (source, from) {
+        if (source->kind != TREE_SOURCE)
+            continue;
+        struct sql_table *table = sql_table_of_token(sql, source->name);
+
+        if (table == NULL || sql_table_load(table) != KILN_OK)
+            presence = POSSIBLE;
+        else if (sql_column_find(table, name) >= 0 || sql_token_names_rowid(token))
+            return PRESENT;
+    }
+    return presence;
+}
+
+const struct sql_node *
+sql_operand_aliased(kiln_sql *sql, const struct sql_node *name, bool *is_certain_out)
+{
+    const uint64_t comparing = TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN);
+    const struct sql_node *scope = sql_scope_of(name), *operand = name;
+    const struct sql_node *result = scope != NULL ? sql_scope_alias(scope, name) : NULL;
+
+    while (passes_collation(operand->parent))
+        operand = operand->parent;
+    if (result == NULL || (TREE_BIT(operand->parent->kind) & comparing) == 0)
+        return NULL;
+    const struct sql_node *value = sql_node_bare(result->first);
+
+    if (value->kind != TREE_COLUMN || !sql_token_names_row(value->qualifier))
+        return NULL;
+    const enum presence presence = column_presence(sql, scope, name->name);
+
+    *is_certain_out = presence == ABSENT;
+    return presence == PRESENT ? NULL : value;
+}
+
+/* An alias comes before a column as a key of the ORDER BY, and before those of outer queries. */
+static bool
+alias_hides(kiln_sql *sql, const struct sql_node *select, const struct sql_node *name)
+{
+    const struct sql_node *key = name->parent, *query = select->parent;
+
+    while (key->kind == TREE_COLLATE || key->kind == TREE_PARENS)
+        key = key->parent;
+    if (key->kind == TREE_KEY && key->parent->parent == query)
+        return sql_query_select(query) != NULL;
+    if (name->span.text < select->first->span.end || sql_scope_of(name) != select)
+        return false;
+    return sql_scope_of(select) != NULL && column_presence(sql, select, name->name) != PRESENT;
+}
+
+kiln_status
+sql_operand_name_check(kiln_sql *sql, const struct sql_node *use)
+{
+    const struct sql_node *result = use->parent;
+
+    while (result != NULL && (result->kind == TREE_COLLATE || result->kind == TREE_PARENS))
+        result = result->parent;
+    if (result == NULL || result->kind != TREE_RESULT || result->name.size > 0)
+        return KILN_OK;
+    const struct sql_node *select = result->parent->parent, *query = select->parent;
+
+    if (select->kind != TREE_SELECT ||
+        (query->parent->kind != TREE_SOURCE && query->parent->kind != TREE_COMMON))
+        return KILN_OK;
+    SQL_EACH_NODE (at, query, TREE_BIT(TREE_COLUMN))
+        if (at->qualifier.size == 0 && sql_tokens_name_alike(at->name, use->name) &&
+            alias_hides(sql, select, at))
+            return sql_fail(sql, KILN_INVALID,
+                            "a subquery returns %.*s, and also names another %.*s; give that "
+                            "result an alias, or write the other's table before it",
+                            SQL_SPAN(use->span), (int)at->name.size, at->name.text);
+    return KILN_OK;
 }

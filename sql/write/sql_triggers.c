@@ -244,23 +244,47 @@ struct translation {
     uint32_t leaking_count, leaking_capacity;
 };
 
+/* A name that may be the alias of OLD.x or NEW.x keeps the collation of that result. */
 static kiln_status
-use_translate(struct translation *translation, const struct sql_node *node)
+alias_check(const struct compiler *compiler, const struct sql_node *name,
+            const struct sql_node *row, const struct use *use)
+{
+    const bool is_binary = use->collation == NULL;
+    const struct sql_node *leaking;
+
+    if (!may_be_text(compiler, use) || sql_operand_collates(name, is_binary, &leaking) ==
+                                           sql_operand_collates(row, is_binary, &leaking))
+        return KILN_OK;
+    return sql_fail(compiler->sql, KILN_INVALID,
+                    "a trigger compares %.*s, which may be the alias of %.*s; write that instead, "
+                    "or the name of its table before it",
+                    SQL_SPAN(name->span), SQL_SPAN(row->span));
+}
+
+/* `node` gets the value of `row`, which is OLD.x or NEW.x.  Unless it `is_certain` to mean that, it
+ * stays as it is. */
+static kiln_status
+use_translate(struct translation *translation, const struct sql_node *node,
+              const struct sql_node *row, bool is_certain)
 {
     const struct compiler *compiler = translation->compiler;
-    struct use use = {.old = sql_token_names(node->qualifier, "OLD"), .name = node->name};
+    struct use use = {.old = sql_token_names(row->qualifier, "OLD"), .name = row->name};
     const struct sql_node *leaking = NULL;
     const uint32_t count = translation->leaking_count;
     uint32_t number;
     kiln_status rc;
 
-    if (sql_node_names_source(translation->top, node->qualifier))
+    if (sql_node_names_source(translation->top, row->qualifier))
         return sql_fail(compiler->sql, KILN_INVALID,
                         "a table in a trigger cannot be called OLD or NEW");
+    SQL_TRY(sql_operand_name_check(compiler->sql, node));
     SQL_TRY(use_add(compiler, use, &number));
     use = compiler->program->uses[number - 1];
     const bool collates =
         may_be_text(compiler, &use) && sql_operand_collates(node, use.collation == NULL, &leaking);
+
+    if (!is_certain)
+        return alias_check(compiler, node, row, &use);
     sqlite3_str *text = sqlite3_str_new(NULL);
 
     rc = use_write(compiler, node, number, collates, text);
@@ -297,7 +321,15 @@ node_translate(struct translation *translation, const struct sql_node *node)
     const uint32_t count = translation->leaking_count;
 
     if (node->kind == TREE_COLUMN && node->name.size > 0 && sql_token_names_row(node->qualifier))
-        return use_translate(translation, node);
+        return use_translate(translation, node, node, true);
+    bool is_certain = false;
+    const struct sql_node *row =
+        node->kind == TREE_COLUMN && node->parent != NULL
+            ? sql_operand_aliased(translation->compiler->sql, node, &is_certain)
+            : NULL;
+
+    if (row != NULL)
+        return use_translate(translation, node, row, is_certain);
     if (node->kind == TREE_CALL && sql_token_is(node->name, "RAISE") && node->first != NULL &&
         node->first->kind == TREE_COLUMN && node->first->qualifier.size == 0 &&
         sql_conflict_of(node->first->name) != 0)
@@ -309,7 +341,7 @@ node_translate(struct translation *translation, const struct sql_node *node)
         return KILN_OK;
     return sql_fail(translation->compiler->sql, KILN_INVALID,
                     "a trigger cannot compare a text of OLD or NEW inside a function or CASE "
-                    "together with count(), random() or a window; add COLLATE after it");
+                    "together with an aggregate, random() or a window; add COLLATE after it");
 }
 
 /* `top` is a step or the WHEN.  Free *text_out with sqlite3_free. */
