@@ -78,6 +78,7 @@ struct sql_write {
     bool finds_by_delete; /* it is an UPDATE by `again`, but `main` is a DELETE */
     bool joins;           /* it is an UPDATE with FROM, which may find a row several times */
     bool may_aggregate;   /* ... and its SET calls a function */
+    bool sets_key;        /* its SET may change the rowid or a unique key */
     bool clears;          /* it is a DELETE of all rows, whose `main` calls SQL_CLEAR_FUNCTION */
     uint32_t parameter_count;
 
@@ -254,7 +255,7 @@ struct sql_row {
 
 /* The foreign keys of some rows that may have no parent. */
 struct sql_doubts {
-    struct sql_rows keys; /* for each: the container, the key's number, the count, and the values */
+    struct sql_rows keys;  /* for each: the container, the key's id, the count, and the values */
     struct sql_rows whole; /* those of which all rows are in doubt; their count is 0 */
 };
 

@@ -19,10 +19,8 @@ table_of(const kiln_sql *sql, struct sql_token name)
     return sql_table_of_token(sql, name);
 }
 
-/* The innermost table of WITH that a source names; NULL: none.  Each table of a WITH is visible in
- * all the others, also in earlier ones. */
-static const struct sql_node *
-common_find(const struct sql_node *source)
+const struct sql_node *
+sql_source_common(const struct sql_node *source)
 {
     if (source->qualifier.size > 0 ||
         (source->parent->kind != TREE_FROM && source->parent->kind != TREE_IN))
@@ -48,7 +46,7 @@ source_resolve(const struct sql_sources *sources, const struct sql_node *node)
 {
     const struct sql_node *up = node->parent;
     const struct sql_node *common =
-        sql_node_has(sources->tree->root, TREE_WITH) ? common_find(node) : NULL;
+        sql_node_has(sources->tree->root, TREE_WITH) ? sql_source_common(node) : NULL;
     struct sql_source source = {.node = node,
                                 .schema = node->qualifier,
                                 .name = node->name,

@@ -32,6 +32,9 @@ struct sql_sources {
 kiln_status sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources);
 void sql_sources_free(struct sql_sources *sources); /* which may be zeroed */
 
+/* The innermost table of WITH that a SOURCE names; NULL: none.  Each table of a WITH is visible in
+ * all the others, also in earlier ones. */
+const struct sql_node *sql_source_common(const struct sql_node *source);
 /* The innermost scope that a node sees; NULL: there is none.  Of a scope, it is the next outer. */
 const struct sql_node *sql_scope_of(const struct sql_node *node);
 /* The RESULT of a scope that an unqualified COLUMN means if no source has it; NULL: none. */

@@ -487,14 +487,22 @@ row_next(const struct sql_node *last, const struct sql_node *row)
     return row->parent != last ? row->parent->next->first : NULL;
 }
 
+/* sql_values_alike ignores the qualifiers of columns. */
 static bool
 key_repeats(const struct sql_node *key, const struct sql_node *value)
 {
-    if (key->kind != TREE_COLUMN)
-        return sql_values_alike(key, value);
-    if (value->kind != TREE_COLUMN || !sql_tokens_name_alike(value->name, key->name))
+    const struct sql_node *other = NULL;
+
+    if (!sql_values_alike(key, value))
         return false;
-    return value->qualifier.size == 0 || sql_tokens_name_alike(value->qualifier, key->qualifier);
+    SQL_EACH_NODE (at, key, TREE_BIT(TREE_COLUMN)) {
+        other = sql_node_find(value, other, TREE_BIT(TREE_COLUMN));
+        if (other == NULL)
+            return false;
+        if (other->qualifier.size > 0 && !sql_tokens_name_alike(other->qualifier, at->qualifier))
+            return false;
+    }
+    return true;
 }
 
 /* A key of the ORDER BY that is more than a name no longer matches a result that is converted, so

@@ -295,17 +295,35 @@ takes_expression(const struct sql_node *use)
     }
 }
 
-/* An ORDER BY prefers the aliases of results to the columns of sources. */
+/* The uses of a result's alias get its expression too. */
 static bool
-is_alias_key(const struct sql_node *use)
+alias_takes_expression(const struct sql_node *result)
+{
+    if (result->kind != TREE_RESULT || result->name.size == 0)
+        return true;
+    SQL_EACH_NODE (at, result->parent->parent->parent, TREE_BIT(TREE_COLUMN))
+        if (at->qualifier.size == 0 && sql_tokens_name_alike(at->name, result->name) &&
+            !takes_expression(at))
+            return false;
+    return true;
+}
+
+/* Is it a bare name as a key of a query's ORDER BY?  That prefers aliases to columns. */
+static bool
+is_name_key(const struct sql_node *use)
 {
     const struct sql_node *key = use->parent;
 
     while (key->kind == TREE_COLLATE || key->kind == TREE_PARENS)
         key = key->parent;
-    if (use->qualifier.size > 0 || key->kind != TREE_KEY || key->parent->parent->kind != TREE_QUERY)
-        return false;
-    const struct sql_node *select = sql_scope_of(use);
+    return use->qualifier.size == 0 && key->kind == TREE_KEY &&
+           key->parent->parent->kind == TREE_QUERY;
+}
+
+static bool
+is_alias_key(const struct sql_node *use)
+{
+    const struct sql_node *select = is_name_key(use) ? sql_scope_of(use) : NULL;
 
     return select != NULL && sql_result_named(select, use->name) != NULL;
 }
@@ -318,7 +336,9 @@ is_captured(const struct merge *merge, const struct sql_node *use, const struct 
     const struct sql_node *scope = use;
 
     if (meant == NULL && output_find(merge, name) != NULL)
-        return true;             /* a table of WITH sees the names around its reader */
+        return true; /* a table of WITH sees the names around its reader */
+    if (is_name_key(use) && output_find(merge, name) != NULL)
+        return true;             /* a result may get that name as its alias */
     if (use->qualifier.size > 0) /* such as the rowid of the subquery */
         return meant == NULL && sql_source_is_named(merge->source, use->qualifier);
     while (meant != NULL && (scope = sql_scope_of(scope)) != merge->outer)
@@ -391,7 +411,7 @@ use_replace(struct merge *merge, const struct sql_node *use)
     while (result->kind == TREE_PARENS || result->kind == TREE_COLLATE)
         result = result->parent;
     if (result->kind != TREE_RESULT || result->name.size > 0)
-        return true;
+        return output->is_column || alias_takes_expression(result);
     sql_edit_append(&merge->edits, result->span.end, sqlite3_mprintf(" AS \"%w\" ", name));
     return sql_result_named(result->parent->parent, use->name) == NULL; /* it would hide that one */
 }

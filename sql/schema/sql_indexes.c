@@ -379,7 +379,8 @@ sql_index_create(struct sql_table *table, const char *name, const char *text,
     mirror.foreign |= table->declaration == NULL || names_hidden_column(table, text);
     if (mirror.foreign && mirror.expressions)
         SQL_TRY(sql_fail(sql, KILN_INVALID,
-                         "an index with an expression cannot have nested fields or word keys"));
+                         "an index with an expression cannot have the rowid, nested fields or "
+                         "word keys"));
     struct sql_object object = {
         .type = SQL_INDEX, .name = name, .table = table->name, .text = text};
 

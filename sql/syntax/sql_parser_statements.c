@@ -267,8 +267,8 @@ with_add(struct sql_parser *parser, struct sql_node *parent)
         sql_parser_expect(parser, "AS");
         const bool is_negated = sql_parser_take(parser, "NOT");
 
-        if (sql_parser_take(parser, "MATERIALIZED") && !is_negated)
-            common->op = TREE_MATERIALIZED;
+        if (sql_parser_take(parser, "MATERIALIZED"))
+            common->op = is_negated ? TREE_NOT_MATERIALIZED : TREE_MATERIALIZED;
         sql_parser_add(parser, common, sql_parse_subquery(parser));
         sql_parser_add(parser, with, sql_parser_end(parser, common));
     } while (sql_parser_take(parser, ","));

@@ -89,7 +89,7 @@ enum sql_kind {
 enum { TREE_LEFT = 1, TREE_RIGHT = 2, TREE_NATURAL = 4 }; /* a FULL JOIN has the first two */
 /* A SELECT or VALUES follows UNION without ALL, INTERSECT or EXCEPT.  Its name is that word. */
 enum { TREE_MERGES = 1 };
-enum { TREE_MATERIALIZED = 1 }; /* of a COMMON */
+enum { TREE_MATERIALIZED = 1, TREE_NOT_MATERIALIZED = 2 }; /* of a COMMON */
 enum { TREE_DESCENDING = 1, TREE_NULLS_FIRST = 2, TREE_NULLS_LAST = 4 };
 
 enum sql_verb { SQL_INSERT, SQL_UPDATE, SQL_DELETE };

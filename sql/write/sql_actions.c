@@ -9,6 +9,7 @@
 #include "sql/sql_write_internal.h"
 
 enum { DOUBT_HEAD = 3, DOUBT_BYTES_MAX = 8 << 20 };
+enum { NUMBER_BITS = 20 }; /* the low bits of a reference_id */
 
 static kiln_status
 reference_fail(const struct sql_reference *reference)
@@ -21,6 +22,17 @@ reference_fail(const struct sql_reference *reference)
 }
 
 /* ---- doubts ---------------------------------------------------------------------------------- */
+
+/* An ALTER can change a key's number, or else the fields of its columns.  So a doubt has both. */
+static int64_t
+reference_id(const struct sql_reference *reference)
+{
+    uint32_t fields = 0;
+
+    for (uint32_t i = 0; i < reference->count; i++)
+        fields = fields * 65599 + reference->child->columns[reference->from[i]].path[0];
+    return (int64_t)fields << NUMBER_BITS | reference->number;
+}
 
 static bool
 defers_all(kiln_sql *sql)
@@ -50,7 +62,7 @@ doubt_add(struct sql_row *row, const struct sql_reference *reference, const kiln
     struct sql_doubts *doubts = &sql->writing->doubts[deferred];
     bool fits = doubts->keys.bytes < DOUBT_BYTES_MAX;
     kiln_datum doubt[DOUBT_HEAD + KILN_INDEX_PARTS_MAX] = {
-        sql_integer_datum(reference->child->container), sql_integer_datum(reference->number),
+        sql_integer_datum(reference->child->container), sql_integer_datum(reference_id(reference)),
         sql_integer_datum(fits ? reference->count : 0)};
     kiln_status rc = deferred ? KILN_OK : sql_row_guard(row);
 
@@ -69,16 +81,13 @@ doubt_add(struct sql_row *row, const struct sql_reference *reference, const kiln
 }
 
 static kiln_status
-doubt_settle(kiln_sql *sql, const kiln_datum *doubt)
+reference_settle(struct sql_reference *reference, const kiln_datum *doubt)
 {
-    struct sql_table *child = sql_table_of_container(sql, (kiln_container)doubt[0].integer);
+    kiln_sql *sql = reference->child->sql;
     sqlite3_stmt *query = NULL;
     bool has_parent = false, fails = false;
-    kiln_status rc = child != NULL ? sql_parents_load(child) : KILN_OK;
+    kiln_status rc = KILN_OK;
 
-    if (rc != KILN_OK || child == NULL || doubt[1].integer >= child->rules->parent_count)
-        return rc;
-    struct sql_reference *reference = &child->rules->parents[doubt[1].integer];
     if (doubt[2].integer == reference->count) {
         SQL_TRY(sql_parent_exists(reference, doubt + DOUBT_HEAD, &has_parent));
         if (!has_parent)
@@ -93,6 +102,31 @@ doubt_settle(kiln_sql *sql, const kiln_datum *doubt)
         rc = reference_fail(reference);
 out:
     sqlite3_finalize(query);
+    return rc;
+}
+
+static kiln_status
+doubt_settle(kiln_sql *sql, const kiln_datum *doubt)
+{
+    struct sql_table *child = sql_table_of_container(sql, (kiln_container)doubt[0].integer);
+    const int64_t id = doubt[1].integer, number = id & ((1 << NUMBER_BITS) - 1);
+    bool is_found = false;
+    kiln_status rc = KILN_OK;
+
+    if (child == NULL)
+        return rc;
+    SQL_TRY(sql_parents_load(child));
+    struct sql_reference *parents = child->rules->parents;
+
+    for (uint32_t i = 0; i < child->rules->parent_count; i++) {
+        if (reference_id(&parents[i]) >> NUMBER_BITS != id >> NUMBER_BITS)
+            continue;
+        is_found = true;
+        SQL_TRY(reference_settle(&parents[i], doubt));
+    }
+    if (!is_found && number < child->rules->parent_count)
+        rc = reference_settle(&parents[number], doubt);
+out:
     return rc;
 }
 
@@ -467,7 +501,7 @@ children_doubt(const struct sql_rules *rules)
     for (uint32_t i = 0; i < rules->child_count && rc == KILN_OK; i++) {
         const struct sql_reference *reference = rules->children[i];
         const kiln_datum doubt[DOUBT_HEAD] = {sql_integer_datum(reference->child->container),
-                                              sql_integer_datum(reference->number),
+                                              sql_integer_datum(reference_id(reference)),
                                               sql_integer_datum(0)};
 
         if (!reference->mismatched)

@@ -190,7 +190,9 @@ query_write(struct compiler *compiler, const struct sql_node *part, char **text_
 
     compiler->query = sqlite3_str_new(NULL);
     SQL_TRY(sql_one_row_register(compiler->write->table));
-    if (with != NULL)
+    if (with != NULL && sql_node_names_source(with, sql_token_at("excluded")))
+        sqlite3_str_appendf(compiler->query, "%.*s", SQL_SPAN(with->span));
+    else if (with != NULL)
         SQL_TRY(expression_append(compiler, with));
     sqlite3_str_appendall(compiler->query, " ");
     if (part->kind == TREE_SET) {

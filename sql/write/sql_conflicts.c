@@ -68,15 +68,13 @@ conflict_find(struct sql_row *row, uint64_t ignored, struct conflict *conflict_o
     return rc;
 }
 
-/* The record that has the row's key in one index; 0: none.  kiln names only one conflict, so any
- * other is sought with a record that has only that key. */
+/* The record that has the row's key in one index; 0: none. */
 static kiln_status
 conflict_in(struct sql_row *row, const struct sql_unique *unique, struct conflict *known,
             uint64_t *id_out)
 {
     kiln_sql *sql = row->sql;
     kiln_container container = row->table->container;
-    kiln_item item;
     kiln_status rc = KILN_OK;
 
     *id_out = known->id != row->old_id ? known->id : 0;
@@ -89,19 +87,16 @@ conflict_in(struct sql_row *row, const struct sql_unique *unique, struct conflic
     SQL_TRY(sql_twin_key_find(row->table, unique, row->record, row->old_id, id_out));
     if (*id_out != 0)
         goto out;
-    kiln_record_clear(sql->row);
-    for (uint32_t p = 0; p < unique->count; p++) {
-        if (kiln_record_find(row->record, row->table->columns[unique->columns[p]].path[0], 0,
-                             &item) != KILN_OK)
-            return KILN_OK;
-        SQL_KILN(sql, kiln_record_append(sql->row, &item, 1));
-    }
-    uint64_t id = 0;
-    rc = kiln_record_check_unique(sql->txn, container, row->old_id, sql->row, &id);
-    if (rc != KILN_EXISTS || id == 0)
-        return rc == KILN_EXISTS || rc == KILN_CONSTRAINT ? KILN_OK : sql_kiln(sql, rc);
-    SQL_KILN(sql, kiln_record_get(sql->txn, container, id, sql->record));
-    *id_out = keys_equal(row, unique, sql->record) ? id : 0;
+    if (unique->index == 0)
+        goto out;
+    rc = kiln_record_find_unique(sql->txn, container, unique->index, row->old_id, row->record,
+                                 id_out);
+    if (rc == KILN_OK)
+        goto out;
+    *id_out = 0;
+    if (rc == KILN_NOTFOUND || rc == KILN_STATE || rc == KILN_CONSTRAINT)
+        return KILN_OK;
+    rc = sql_kiln(sql, rc);
 out:
     return rc;
 }

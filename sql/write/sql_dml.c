@@ -64,6 +64,21 @@ names_mark(const struct compiler *compiler)
     }
 }
 
+/* Might this SET change the rowid or a unique key? */
+static bool
+sets_key(const struct sql_table *table, const struct sql_node *set)
+{
+    char name[SQL_NAME_BYTES];
+
+    for (const struct sql_node *at = NULL; (at = name_next(set, at)) != NULL;) {
+        const int column = sql_token_name(at->name, name) ? sql_column_find(table, name) : -1;
+
+        if (column < 0 || is_key_name(table, column) || table->columns[column].in_unique)
+            return true;
+    }
+    return table->rules->computed_count > 0 && table->rules->unique_count > 0;
+}
+
 /* Is it an INSERT that has rows, but no list of columns? */
 static bool
 lists_by_default(const struct sql_node *statement)
@@ -294,6 +309,7 @@ update_compile(struct compiler *compiler)
 
     names_mark(compiler);
     write->joins = sql_node_child(compiler->statement, TREE_FROM) != NULL;
+    write->sets_key = sets_key(write->table, set);
     write->may_aggregate = write->joins && sql_node_has(set, TREE_CALL);
     if (write->joins)
         return KILN_OK;

@@ -294,7 +294,7 @@ column_presence(kiln_sql *sql, const struct sql_node *select, struct sql_token t
             continue;
         struct sql_table *table = sql_table_of_token(sql, source->name);
 
-        if (table == NULL || sql_table_load(table) != KILN_OK)
+        if (table == NULL || sql_source_common(source) != NULL || sql_table_load(table) != KILN_OK)
             presence = POSSIBLE;
         else if (sql_column_find(table, name) >= 0 || sql_token_names_rowid(token))
             return PRESENT;

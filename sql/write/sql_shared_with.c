@@ -8,10 +8,11 @@
  * - An upsert and RETURNING first run later, so the write must not be able to change the table.
  * - No copy may call a function that gives another result each time.
  */
+#include "sql/resolve/sql_sources.h"
 #include "sql/resolve/sql_varying.h"
 #include "sql/sql_write_internal.h"
 
-enum { VIEW_DEPTH_MAX = 4 }; /* a deeper view counts as changing */
+enum { VIEW_DEPTH_MAX = 8 }; /* a deeper view counts as changing */
 
 /* A set of tables has a bit for each.  The last bit stands for all later ones too. */
 static uint64_t
@@ -27,10 +28,12 @@ commons_named(const struct sql_node *with, const struct sql_node *clause)
 {
     uint64_t named = 0;
 
-    SQL_EACH_NODE (source, clause, TREE_BIT(TREE_SOURCE))
-        SQL_EACH_CHILD (common, with)
-            if (source->qualifier.size == 0 && sql_tokens_name_alike(source->name, common->name))
-                named |= common_bit(common);
+    SQL_EACH_NODE (source, clause, TREE_BIT(TREE_SOURCE)) {
+        const struct sql_node *common = sql_source_common(source);
+
+        if (common != NULL && common->parent == with)
+            named |= common_bit(common);
+    }
     return named;
 }
 
@@ -68,15 +71,6 @@ commons_shared(const struct sql_node *with, const struct sql_node *part)
     return commons_read(with, part) & others;
 }
 
-static bool
-varies(kiln_sql *sql, const struct sql_node *common)
-{
-    SQL_EACH_NODE (call, common, TREE_BIT(TREE_CALL))
-        if (sql_node_calls_random(call) || sql_call_varies(sql, call))
-            return true;
-    return false;
-}
-
 /* Might a trigger or a foreign key change other tables than the statement's own? */
 static bool
 reaches_others(const struct sql_write *write)
@@ -87,46 +81,63 @@ reaches_others(const struct sql_write *write)
            (sql_enforces_references(write->sql) && rules->child_count > 0);
 }
 
-/* NOLINTBEGIN(misc-no-recursion): VIEW_DEPTH_MAX limits it */
-static bool may_change(const struct sql_write *write, const struct sql_node *top, uint32_t depth);
+/* A search for what could give a copy other rows. */
+struct search {
+    const struct sql_write *write;
+    bool sees_writes; /* the copy is computed after the first write */
+    uint32_t depth;   /* of views */
+};
 
 static bool
-view_may_change(const struct sql_write *write, const struct sql_object *view, uint32_t depth)
+is_temporary_view(kiln_sql *sql, const char *name)
 {
-    struct sql_tree *tree = depth < VIEW_DEPTH_MAX ? sql_tree_try(NULL, view->text) : NULL;
-    const bool changes = tree == NULL || may_change(write, tree->root, depth + 1);
+    return sql_name_is_native(sql, name) &&
+           sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,
+                                         NULL) != SQLITE_OK;
+}
+
+/* NOLINTBEGIN(misc-no-recursion): VIEW_DEPTH_MAX limits it */
+static bool may_differ(struct search search, const struct sql_node *top);
+
+static bool
+view_may_differ(struct search search, const struct sql_object *view)
+{
+    search.depth++;
+    struct sql_tree *tree = search.depth < VIEW_DEPTH_MAX ? sql_tree_try(NULL, view->text) : NULL;
+    const bool differs = tree == NULL || may_differ(search, tree->root);
 
     sql_tree_release(tree);
-    return changes;
+    return differs;
 }
 
 static bool
-source_may_change(const struct sql_write *write, const struct sql_node *source, uint32_t depth)
+source_may_differ(struct search search, const struct sql_node *source)
 {
-    kiln_sql *sql = write->sql;
+    kiln_sql *sql = search.write->sql;
     char name[SQL_NAME_BYTES];
 
-    if (!sql_token_name(source->name, name))
+    if (sql_source_common(source) != NULL || !sql_token_name(source->name, name))
         return false;
-    if (depth == 0 && source->qualifier.size == 0 && sql_name_is_native(sql, name))
-        return sqlite3_table_column_metadata(sql->sqlite, NULL, name, NULL, NULL, NULL, NULL, NULL,
-                                             NULL) != SQLITE_OK; /* a temporary view */
     const struct sql_object *view = sql_object_find(sql, SQL_VIEW, name);
     const struct sql_table *table = sql_table_find(sql, name);
 
     if (view != NULL)
-        return view_may_change(write, view, depth);
+        return view_may_differ(search, view);
+    if (!search.sees_writes)
+        return false;
     if (table != NULL)
-        return table == write->table || reaches_others(write);
-    return sqlite3_strnicmp(name, "kiln_", 5) == 0 || sql_token_names(source->qualifier, "temp");
+        return table == search.write->table || reaches_others(search.write);
+    return sqlite3_strnicmp(name, "kiln_", 5) == 0 || is_temporary_view(sql, name);
 }
 
-/* Might the write change a table that `top` reads? */
 static bool
-may_change(const struct sql_write *write, const struct sql_node *top, uint32_t depth)
+may_differ(struct search search, const struct sql_node *top)
 {
+    SQL_EACH_NODE (call, top, TREE_BIT(TREE_CALL))
+        if (sql_node_calls_random(call) || sql_call_varies(search.write->sql, call))
+            return true;
     SQL_EACH_NODE (source, top, TREE_BIT(TREE_SOURCE))
-        if (source_may_change(write, source, depth))
+        if (source_may_differ(search, source))
             return true;
     return false;
 }
@@ -145,9 +156,9 @@ sql_shared_with_keep(const struct sql_write *write, const struct sql_node *with,
         return rc;
     SQL_TRY(sql_children_load(write->table));
     SQL_EACH_CHILD (common, with) {
-        if ((shared & common_bit(common)) == 0)
+        if ((shared & common_bit(common)) == 0 || common->op == TREE_NOT_MATERIALIZED)
             continue;
-        if (varies(write->sql, common) || (!runs_first && may_change(write, common, 0)))
+        if (may_differ((struct search){.write = write, .sees_writes = !runs_first}, common))
             return sql_fail(write->sql, KILN_INVALID,
                             "several clauses of this write read the WITH table %.*s, whose rows "
                             "may change meanwhile; store them in a table first, or use UPDATE "

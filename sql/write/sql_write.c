@@ -463,7 +463,8 @@ row_note(struct sql_write *write, uint64_t id, bool *again_out)
     return KILN_OK;
 }
 
-/* A join's row counts once.  As in SQLite the last match wins, unless the first has had effects. */
+/* A join's row counts once.  As in SQLite the last match wins, unless the first may have had
+ * effects on other rows. */
 static kiln_status
 joined_row_update(struct sql_row *row, uint64_t found_id, sqlite3_value *rowid)
 {
@@ -472,7 +473,10 @@ joined_row_update(struct sql_row *row, uint64_t found_id, sqlite3_value *rowid)
     bool again;
     kiln_status rc = row_note(write, found_id, &again);
 
-    if (rc != KILN_OK || (again && (row->rules->triggers != NULL || write->returning != NULL)))
+    const bool has_effects =
+        row->rules->triggers != NULL || write->returning != NULL || write->sets_key;
+
+    if (rc != KILN_OK || (again && has_effects))
         return rc;
     rc = row_update(row, rowid);
     write->changes = again ? changes : write->changes;
@@ -766,7 +770,7 @@ static kiln_status
 slice_rewrite(struct sql_table *table, int added, enum sql_rewrite kind, struct sql_id_slice *slice)
 {
     kiln_sql *sql = table->sql;
-    struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE};
+    struct sql_row row = {.sql = sql, .table = table, .verb = SQL_UPDATE, .mode = SQLITE_ABORT};
     kiln_record_cursor *cursor = NULL;
     uint64_t count = 0;
     bool is_filled = false;
