@@ -2,8 +2,6 @@
 /* engine/open/names.c -- see engine/open/names.h. */
 #include "engine/open/names.h"
 
-#include <string.h>
-
 #include "engine/open/log_place.h"
 #include "ftk/checksum.h"
 #include "ftk/origin.h"
@@ -12,12 +10,12 @@
 static uint64_t
 stamp_of(const kiln_db *db)
 {
-    const char *origin = db->handle->presence.origin;
-    const uint64_t parts[] = {ftk_name_stamp(db->dir, DATA_FILE), db->names.log_stamp};
+    const uint64_t parts[] = {ftk_name_stamp(db->dir, DATA_FILE), db->names.log_stamp,
+                              db->names.parent_stamp, db->lock_file->identity.inode};
 
-    if (origin == NULL || parts[0] == 0 || parts[1] == 0)
+    if (parts[0] == 0 || parts[1] == 0 || parts[2] == 0)
         return 0;
-    return ftk_checksum(origin, strlen(origin), ftk_checksum(parts, sizeof(parts), 0));
+    return ftk_checksum(parts, sizeof(parts), 0);
 }
 
 static bool
@@ -41,6 +39,7 @@ db_names_find(kiln_db *db, const struct header *header)
     if (db->read_only || !log_is_usual || (db->options.flags & KILN_LOG_MOVED))
         return;
     db->names.log_stamp = ftk_name_stamp(db->dir, LOG_DIR);
+    db->names.parent_stamp = ftk_name_stamp(db->dir, "..");
     db->names.are_durable = stamp_matches(db);
 }
 

@@ -6,10 +6,10 @@
  * syncs the directory, the log's directory and their parents.  A close leaves a *stamp* in the file
  * "lock", with which the next open can tell that these syncs are not needed.
  *
- * 1. The stamp is a hash of the directory's path, and of the inodes and times of data.kdb and the
- *    log's directory.  A copy, a rename and any change of the log's names give another hash.
- * 2. It describes the log's directory as the open has found it, before the syncs.  So it never
- *    covers a change of that directory which the owner has left unsynced.
+ * 1. The stamp is a hash of the inodes and times of data.kdb, the log's directory and the parent,
+ *    and of the inode of "lock".  A copy, a rename and any change of their names give another hash.
+ * 2. It describes the two directories as the open has found them, before the syncs.  So it never
+ *    covers a change of them which the owner has left unsynced.
  * 3. It counts only together with the close note, and for a log in the usual place.
  */
 #ifndef ENGINE_OPEN_NAMES_H

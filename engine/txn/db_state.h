@@ -256,7 +256,7 @@ struct kiln_db {
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
     struct {                /* engine/open/names.h */
-        uint64_t log_stamp; /* of the log's directory at the open, or 0 */
+        uint64_t log_stamp, parent_stamp; /* of those directories at the open, or 0 */
         bool are_durable;
     } names;
     enum ftk_aio_kind aio_kind;

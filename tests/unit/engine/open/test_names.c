@@ -38,9 +38,11 @@ visit(const char *path, const kiln_options *options)
     return syncs;
 }
 
+/* The times of files may advance only with the kernel's tick. */
 static void
 shell(const char *command)
 {
+    usleep(20000);
     CHECK_EQ(system(command), 0); /* NOLINT(cert-env33-c) */
 }
 
@@ -60,11 +62,13 @@ only_a_change_of_the_files_costs_syncs(void)
         const char *change, *path;
     } changes[] = {
         {"mv db old", "old"},
+        {"mv db old && mv old db", "db"},
         {"cp -a db old", "old"},
         {"cp -a db old && rm -r db && cp -a old db", "db"},
-        {"cp -a db/data.kdb old && mv old db/data.kdb", "db"},
-        {"cp -a db/rfl old && rm -r db/rfl && mv old db/rfl", "db"},
-        {"mv db/rfl/*.rfl log && cp -a log db/rfl/0000000000000002.rfl", "db"},
+        {"cp -a db/data.kdb db/new && mv db/new db/data.kdb", "db"},
+        {"cp -a db/rfl db/new && rm -r db/rfl && mv db/new db/rfl", "db"},
+        {"for f in db/rfl/*.rfl; do cp -a $f db/new && mv db/new $f; done", "db"},
+        {"cp -a db/lock db/new && mv db/new db/lock", "db"},
         {"rm db/lock", "db"},
     };
 
