@@ -314,6 +314,22 @@ is_widened(const struct sql_origin *source)
     return source->widened.column != NULL && source->has_affinity;
 }
 
+/* The query is compiled again when the table exists, and that would hide an attached one. */
+static kiln_status
+namesake_check(const struct ddl *ddl, const struct sql_sources *sources)
+{
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++) {
+        if (at->query != NULL || at->schema.size > 0 || !sql_token_names(at->name, ddl->name))
+            continue;
+        if (!sql_schema_has(ddl->sql, "temp", ddl->name))
+            return sql_fail(ddl->sql, KILN_INVALID,
+                            "the query reads an attached table that is also called %s; write its "
+                            "database before it",
+                            ddl->name);
+    }
+    return KILN_OK;
+}
+
 static kiln_status
 table_create_as(const struct ddl *ddl)
 {
@@ -337,6 +353,7 @@ table_create_as(const struct ddl *ddl)
     SQL_TRY(sql_shadow_open(sql, &shadow));
     SQL_TRY(affinities_ask(sql, shadow, query, &types));
     SQL_TRY(sql_tracer_begin(sql, query, &tracer));
+    SQL_TRY(namesake_check(ddl, &tracer.sources));
     rc = sql_origins_of_source(&tracer, tracer.sources.items, &origins);
     bool is_traced = rc == KILN_OK && origins.count == (uint32_t)sqlite3_column_count(select);
     SQL_TRY(rc == KILN_TOOBIG ? KILN_OK : rc);
@@ -639,6 +656,8 @@ is_native(const struct ddl *ddl)
         return sql_name_is_native(ddl->sql, ddl->table);
     if (!sql_has_native_names(ddl->sql))
         return false;
+    if (ddl->tree->head.object == SQL_DDL_VIEW && sql_schema_has(ddl->sql, "temp", ddl->name))
+        return true;
     kiln_index_info own;
     if (sql_has_seen(ddl->sql, SQL_SEEN_ATTACHED) && ddl->action == DROP_INDEX &&
         sql_index_find(ddl->sql, ddl->name, &own) == KILN_OK && own.index != 0)
@@ -688,7 +707,10 @@ native_run(const struct ddl *ddl)
     sql->view_hazards |= ddl->action == CREATE_OBJECT
                              ? sql_text_hazards(ddl->text, ~(uint32_t)SQL_HAZARD_RANDOM)
                              : 0;
-    if (ddl->action == DROP_TABLE && ddl->tree->head.is_conditional && ddl->schema[0] != '\0' &&
+    const bool drops = ddl->action == DROP_TABLE ||
+                       (ddl->action == DROP_OBJECT && ddl->tree->head.object == SQL_DDL_VIEW);
+
+    if (drops && ddl->tree->head.is_conditional && ddl->schema[0] != '\0' &&
         !sql_schema_has(sql, ddl->schema, ddl->name))
         return KILN_OK;
     if (ddl->tree->head.object == SQL_DDL_VIRTUAL_TABLE)

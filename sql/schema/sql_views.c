@@ -213,6 +213,55 @@ copies_renew(kiln_sql *sql, int64_t found, int64_t wanted)
     return rc;
 }
 
+/* SQLite drops the temporary triggers of a copy with it.  Those of a view that is gone fail here. */
+static kiln_status
+copies_renew_with_triggers(kiln_sql *sql, int64_t found, int64_t wanted)
+{
+    static const char query[] =
+        "SELECT 'CREATE TEMP TRIGGER IF NOT EXISTS' || substr(sql, length('CREATE TRIGGER ')) "
+        "FROM sqlite_temp_master WHERE type = 'trigger' ORDER BY rowid";
+    struct sql_rows triggers = {0};
+    sqlite3_stmt *list = NULL;
+    kiln_status rc;
+
+    if (sql->owns_sqlite && sql_has_seen(sql, SQL_SEEN_TEMP)) {
+        SQL_TRY(
+            sql_sqlite(sql, sql->sqlite, sqlite3_prepare_v2(sql->sqlite, query, -1, &list, NULL)));
+        SQL_TRY(sql_rows_collect(sql, &triggers, list));
+    }
+    rc = copies_renew(sql, found, wanted);
+    for (size_t i = 0; i < triggers.count; i++)
+        attempt(sql, sqlite3_mprintf("%s", (const char *)triggers.values[i].data));
+out:
+    sqlite3_finalize(list);
+    sql_rows_free(&triggers);
+    return rc;
+}
+
+/* These writes change only the connection, so PRAGMA query_only must not prevent them. */
+static kiln_status
+objects_renew(kiln_sql *sql, int64_t found, int64_t wanted)
+{
+    const bool has_temporaries =
+        sql_has_seen(sql, SQL_SEEN_VIEW) && sql_has_seen(sql, SQL_SEEN_TEMP) && sql->owns_sqlite;
+    kiln_status rc = KILN_OK;
+
+    if (found == wanted && !has_temporaries)
+        return rc;
+    const bool is_query_only = sql_ask(sql, "PRAGMA query_only") > 0;
+
+    if (is_query_only)
+        SQL_TRY(sql_run(sql, sql->sqlite, "PRAGMA query_only = OFF"));
+    if (found != wanted)
+        SQL_TRY(copies_renew_with_triggers(sql, found, wanted));
+    if (has_temporaries)
+        rc = sql_temp_objects_renew(sql);
+out:
+    if (is_query_only && sql_run(sql, sql->sqlite, "PRAGMA query_only = ON") != KILN_OK)
+        rc = sql->status;
+    return rc;
+}
+
 /* In a database in memory, a plain CREATE TABLE would hide kiln's table and lose the rows.  An
  * index of the same name makes it fail. */
 static void
@@ -307,11 +356,7 @@ sql_views_install(kiln_sql *sql)
     if (has_changed || (sql_has_native_names(sql) && sql->views_generation != sql->generation))
         columns_forget(sql);
     sql->views_generation = sql->generation;
-    if (found != wanted)
-        rc = copies_renew(sql, found, wanted);
-    if (rc == KILN_OK && sql_has_seen(sql, SQL_SEEN_VIEW) && sql_has_seen(sql, SQL_SEEN_TEMP) &&
-        sql->owns_sqlite)
-        rc = sql_temp_objects_renew(sql);
+    rc = objects_renew(sql, found, wanted);
     sql->internal = false;
     sql->stepped = stepped;
     sql->innermost = innermost;

@@ -9,7 +9,7 @@
 #include "sql/sql_write_internal.h"
 
 enum { DOUBT_HEAD = 3, DOUBT_BYTES_MAX = 8 << 20 };
-enum { NUMBER_BITS = 20 }; /* the low bits of a reference_id */
+enum { PARENT_SHIFT = 20, FIELDS_SHIFT = 31 }; /* in a reference_id, above the number */
 
 static kiln_status
 reference_fail(const struct sql_reference *reference)
@@ -23,15 +23,17 @@ reference_fail(const struct sql_reference *reference)
 
 /* ---- doubts ---------------------------------------------------------------------------------- */
 
-/* An ALTER can change a key's number, or else the fields of its columns.  So a doubt has both. */
+/* An ALTER can change a key's number, its parent's name or its fields.  So a doubt has them all. */
 static int64_t
 reference_id(const struct sql_reference *reference)
 {
+    const uint64_t parent =
+        sql_hash_add(1, reference->parent_name) % (1 << (FIELDS_SHIFT - PARENT_SHIFT));
     uint32_t fields = 0;
 
     for (uint32_t i = 0; i < reference->count; i++)
         fields = fields * 65599 + reference->child->columns[reference->from[i]].path[0];
-    return (int64_t)fields << NUMBER_BITS | reference->number;
+    return (int64_t)((uint64_t)fields << FIELDS_SHIFT | parent << PARENT_SHIFT | reference->number);
 }
 
 static bool
@@ -109,7 +111,7 @@ static kiln_status
 doubt_settle(kiln_sql *sql, const kiln_datum *doubt)
 {
     struct sql_table *child = sql_table_of_container(sql, (kiln_container)doubt[0].integer);
-    const int64_t id = doubt[1].integer, number = id & ((1 << NUMBER_BITS) - 1);
+    const int64_t id = doubt[1].integer, number = id & ((1 << PARENT_SHIFT) - 1);
     bool is_found = false;
     kiln_status rc = KILN_OK;
 
@@ -118,8 +120,10 @@ doubt_settle(kiln_sql *sql, const kiln_datum *doubt)
     SQL_TRY(sql_parents_load(child));
     struct sql_reference *parents = child->rules->parents;
 
+    if (number < child->rules->parent_count && reference_id(&parents[number]) == id)
+        return reference_settle(&parents[number], doubt);
     for (uint32_t i = 0; i < child->rules->parent_count; i++) {
-        if (reference_id(&parents[i]) >> NUMBER_BITS != id >> NUMBER_BITS)
+        if (reference_id(&parents[i]) >> FIELDS_SHIFT != id >> FIELDS_SHIFT)
             continue;
         is_found = true;
         SQL_TRY(reference_settle(&parents[i], doubt));
