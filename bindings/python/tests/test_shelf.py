@@ -54,7 +54,8 @@ class Shelf(Case):
         others = []
 
         def connect_meanwhile(frame, event, _):
-            is_closing = frame.f_code.co_name == "__del__" and "_database" in frame.f_code.co_filename
+            code = frame.f_code
+            is_closing = code.co_name == "__del__" and "_database" in code.co_filename
             if event == "call" and is_closing and not others:
                 others.append(kiln.dbapi.connect("db"))
 
