@@ -388,6 +388,18 @@ means_output_for_certain(const struct merge *merge, const struct sql_node *use)
     return true;
 }
 
+/* Does a result have this alias, and a later clause of the query that bare name? */
+static bool
+alias_is_used(const struct sql_node *select, struct sql_token name)
+{
+    if (sql_result_named(select, name) == NULL)
+        return false;
+    SQL_EACH_NODE (at, select->parent, TREE_BIT(TREE_COLUMN))
+        if (sql_tokens_name_alike(at->name, name) && sql_scope_alias(select, at) != NULL)
+            return true;
+    return false;
+}
+
 static bool
 use_replace(struct merge *merge, const struct sql_node *use)
 {
@@ -413,7 +425,7 @@ use_replace(struct merge *merge, const struct sql_node *use)
     if (result->kind != TREE_RESULT || result->name.size > 0)
         return output->is_column || alias_takes_expression(result);
     sql_edit_append(&merge->edits, result->span.end, sqlite3_mprintf(" AS \"%w\" ", name));
-    return sql_result_named(result->parent->parent, use->name) == NULL; /* it would hide that one */
+    return !alias_is_used(result->parent->parent, use->name); /* the new one could hide it */
 }
 
 static bool

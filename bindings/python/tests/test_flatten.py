@@ -106,3 +106,13 @@ class Flatten(Case):
     def test_with_hides_no_table_of_a_view(self):
         text = "WITH a AS (SELECT 9 AS id) SELECT max(first.id), max(a.id) FROM first, a"
         self.assertEqual(self.connect(kiln.dbapi).execute(text).fetchall(), [(4, 9)])
+
+    def test_results_of_one_name_do_not_prevent_the_merge(self):
+        text = ("EXPLAIN QUERY PLAN SELECT x.id, y.id FROM {} x JOIN {} y ON y.up = x.id "
+                "ORDER BY x.id, y.id LIMIT 2")
+        with contextlib.closing(kiln.dbapi.connect(":memory:")) as db:
+            db.executescript(SCHEMA)
+            plain, merged = ([row[3] for row in db.execute(text.format(*sources))] for sources in
+                             (("a", "b"), ("(SELECT * FROM a)", "(SELECT * FROM b)")))
+        self.assertEqual(len(merged), len(plain))
+        self.assertGreater(len(plain), 3)  # a subquery bounds the rows
