@@ -322,10 +322,11 @@ namesake_check(const struct ddl *ddl, const struct sql_sources *sources)
         if (at->query != NULL || at->schema.size > 0 || !sql_token_names(at->name, ddl->name))
             continue;
         if (!sql_schema_has(ddl->sql, "temp", ddl->name))
-            return sql_fail(ddl->sql, KILN_INVALID,
-                            "the query reads an attached table that is also called %s; write its "
-                            "database before it",
-                            ddl->name);
+            return sql_fail(
+                ddl->sql, KILN_INVALID,
+                "the query reads an attached table that is also called %s; name it with "
+                "its schema, as in other.%s",
+                ddl->name, ddl->name);
     }
     return KILN_OK;
 }
@@ -687,7 +688,20 @@ triggers_own_table(const struct ddl *ddl)
            !sql_name_is_native(ddl->sql, ddl->table);
 }
 
-/* SQLite would find a kiln table in any schema, and refuse to drop it. */
+/* Is it a DROP with IF EXISTS of a table or view that its schema lacks?  SQLite would find a kiln
+ * table in any schema, and refuse to drop it. */
+static bool
+drops_nothing(const struct ddl *ddl)
+{
+    const bool drops_view = ddl->action == DROP_OBJECT && ddl->tree->head.object == SQL_DDL_VIEW;
+
+    if (ddl->action != DROP_TABLE && !drops_view)
+        return false;
+    if (!ddl->tree->head.is_conditional || ddl->schema[0] == '\0')
+        return false;
+    return !sql_schema_has(ddl->sql, ddl->schema, ddl->name);
+}
+
 static kiln_status
 native_run(const struct ddl *ddl)
 {
@@ -707,11 +721,7 @@ native_run(const struct ddl *ddl)
     sql->view_hazards |= ddl->action == CREATE_OBJECT
                              ? sql_text_hazards(ddl->text, ~(uint32_t)SQL_HAZARD_RANDOM)
                              : 0;
-    const bool drops = ddl->action == DROP_TABLE ||
-                       (ddl->action == DROP_OBJECT && ddl->tree->head.object == SQL_DDL_VIEW);
-
-    if (drops && ddl->tree->head.is_conditional && ddl->schema[0] != '\0' &&
-        !sql_schema_has(sql, ddl->schema, ddl->name))
+    if (drops_nothing(ddl))
         return KILN_OK;
     if (ddl->tree->head.object == SQL_DDL_VIRTUAL_TABLE)
         SQL_TRY(sql_allowed_module(sql, ddl->tree->head.rest));

@@ -166,9 +166,9 @@ rows_find(const kiln_sql *sql, const struct sql_node *node, const struct sql_nod
     return *table_out != NULL || !has_rows;
 }
 
-/* Is it an aggregate that belongs to the innermost query, because it names no column? */
+/* Such an aggregate, as count(*), belongs to the innermost query around it. */
 static bool
-aggregates_anywhere(kiln_sql *sql, const struct sql_node *call)
+is_aggregate_without_column(kiln_sql *sql, const struct sql_node *call)
 {
     if (!sql_call_aggregates(sql, call))
         return false;
@@ -178,8 +178,15 @@ aggregates_anywhere(kiln_sql *sql, const struct sql_node *call)
     return true;
 }
 
-/* A subquery would take over such an aggregate or a window, and would call random() only once.  A COLLATE of
- * the trigger's own text must still leak, so it is repeated after the subquery. */
+/* A subquery would take over such an aggregate or a window, and would call random() only once. */
+static bool
+changes_in_subquery(kiln_sql *sql, const struct sql_node *node)
+{
+    return node->kind == TREE_WINDOW || is_aggregate_without_column(sql, node) ||
+           sql_node_calls_random(node);
+}
+
+/* A COLLATE of the trigger's own text must still leak, so it is repeated after the subquery. */
 bool
 sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_node *node)
 {
@@ -187,8 +194,9 @@ sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_nod
     const struct sql_node *table = NULL;
 
     for (const struct sql_node *at = node; at != NULL;) {
-        if (at->kind == TREE_WINDOW || aggregates_anywhere(sql, at) || sql_node_calls_random(at) ||
-            (sql_call_varies(sql, at) && !rows_find(sql, node, &table)))
+        if (changes_in_subquery(sql, at))
+            return false;
+        if (sql_call_varies(sql, at) && !rows_find(sql, node, &table))
             return false;
         at = at->kind != TREE_QUERY && at->first != NULL ? at->first : sql_node_skip(node, at);
     }
