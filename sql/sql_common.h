@@ -98,8 +98,6 @@ struct sql_span {
     const char *text, *end;
 };
 #define SQL_SPAN(span) (int)((span).end - (span).text), (span).text /* for "%.*s" */
-/* Appends the span up to its last token, because a comment after that may be unterminated. */
-void sql_span_append(sqlite3_str *text, struct sql_span span);
 /* Appends a name as a text in single quotes. */
 void sql_literal_append(sqlite3_str *text, struct sql_token name);
 /* The item that follows the "(" or "," at *at_inout, which moves to its end.  False at any

@@ -355,7 +355,8 @@ double sql_remote_rows(const struct sql_table *table, const struct sql_choice *c
 /* ---- sql_direct.c ---------------------------------------------------------------------------- */
 
 /* For a statement that SQLite has just compiled.  NULL: it is not direct. */
-struct sql_direct *sql_direct_new(kiln_sql *sql, const char *text, sqlite3_stmt *compiled);
+struct sql_direct *sql_direct_new(kiln_sql *sql, const struct sql_tree *tree,
+                                  sqlite3_stmt *compiled);
 void sql_direct_free(struct sql_direct *direct);
 /* Has its table been replaced? */
 bool sql_direct_is_stale(const struct sql_direct *direct);

@@ -65,7 +65,7 @@ struct sql_write {
     int conflict;
     bool single;      /* it inserts one row */
     bool copies_rows; /* for a native table, SQLite would compute all its rows first */
-    bool is_split;    /* `main` may lack some clauses, and has numbers for parameters */
+    bool is_split;    /* `main` may lack some clauses */
     sqlite3_stmt *main, *returning;
     bool returning_reads;    /* it has a subquery ... */
     bool returning_restarts; /* ... whose result must not be kept for the next row */
@@ -158,17 +158,17 @@ sql_size_is_allowed(const kiln_sql *sql, uint32_t size)
 /* ---- sql_direct_write.c, sql_clear.c --------------------------------------------------------- */
 
 /* Sets the members of the write and its upserts, after SQLite has compiled all parts. */
-void sql_direct_write_match(struct sql_write *write, const struct sql_tree *tree);
+void sql_direct_write_match(struct sql_write *write, struct sql_tree *tree);
 /* May the next run be direct?  Outside BEGIN it may not, because SQLite's step commits. */
 bool sql_direct_write_applies(const struct sql_write *write);
 /* These return false if SQLite must do the work.  The first needs sql_writer_join. */
 bool sql_direct_write_run(struct sql_write *write, kiln_status *rc_out);
 bool sql_direct_return(struct sql_write *write, const kiln_record *record, kiln_status *rc_out);
 
-/* Around a query, these compute all its rows before the first is returned.  Without the OFFSET,
+/* Around a subquery, these compute all its rows before the first is returned.  Without the OFFSET,
  * SQLite 3.38 ignores MATERIALIZED. */
-#define SQL_COPY_BEGIN "WITH kiln$rows AS MATERIALIZED (SELECT * FROM ("
-#define SQL_COPY_END ") LIMIT -1 OFFSET 0) SELECT * FROM kiln$rows "
+#define SQL_COPY_BEGIN "WITH kiln$rows AS MATERIALIZED (SELECT * FROM "
+#define SQL_COPY_END " LIMIT -1 OFFSET 0) SELECT * FROM kiln$rows "
 
 #define SQL_CLEAR_FUNCTION "kiln$clear"
 kiln_status sql_clear_register(kiln_sql *sql);

@@ -130,12 +130,8 @@ kiln_status
 sql_bare_redirect(char *text)
 {
     kiln_sql sql = {0}; /* without tables */
-    char *redirected;
-    kiln_status rc = sql_master_redirect(&sql, text, &redirected);
+    const kiln_status rc = sql_master_redirect_in_place(&sql, text);
 
-    if (redirected != NULL)
-        memcpy(text, redirected, strlen(redirected) + 1);
-    sqlite3_free(redirected);
     sql_tree_forget(&sql);
     return rc;
 }
@@ -254,7 +250,7 @@ bare_view_correct(kiln_sql *sql, const char *text)
     const struct sql_token name = sql_head_of(text).name;
     char *corrected = NULL, *drop = NULL;
     sqlite3_stmt *statement = NULL;
-    kiln_status rc = sql_comparisons_correct(sql, text, &corrected);
+    kiln_status rc = sql_comparisons_correct_text(sql, text, false, &corrected);
 
     if (rc != KILN_OK || corrected == NULL)
         return rc;
@@ -289,7 +285,7 @@ sql_bare_comparisons_correct(kiln_sql *sql, const struct sql_bare_column *column
     SQL_TRY(bare_tables_set(sql, columns, count, tables, described));
     for (size_t at = 0; at < views.size; at += strlen(view + at) + 1)
         SQL_TRY(bare_view_correct(sql, view + at));
-    rc = sql_comparisons_correct_with(sql, text, keeps_where, text_out);
+    rc = sql_comparisons_correct_text(sql, text, keeps_where, text_out);
 out:
     sqlite3_free((void *)sql->tables);
     sql->tables = NULL;

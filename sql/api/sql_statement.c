@@ -5,9 +5,6 @@
 #include "internal/kiln_sql_frontend.h"
 #include "sql/api/sql_state.h"
 #include "sql/catalog/sql_named.h"
-#include "sql/read/sql_index_use.h"
-#include "sql/rewrite/sql_flatten.h"
-#include "sql/rewrite/sql_rewrite.h"
 #include "sql/schema/sql_ddl.h"
 
 enum { WINDOW_BYTES_MIN = 4096 };
@@ -85,42 +82,19 @@ mode_translate(const kiln_sql *sql, const struct sql_head *head, char *text)
                head->rest.size);
 }
 
-/* The flat text only adds speed, so any failure leaves the statement as it is. */
-static void
-flat_compile(kiln_sql_statement *statement)
-{
-    kiln_sql *sql = statement->sql;
-    char *flat = sql_flatten(sql, statement->text);
-    sqlite3_stmt *compiled = NULL;
-
-    if (flat == NULL)
-        return;
-    const bool is_alike =
-        sql_prepare_outermost(sql, flat, &compiled) == KILN_OK &&
-        sqlite3_bind_parameter_count(compiled) == (int)statement->parameter_count &&
-        sqlite3_column_count(compiled) == sqlite3_column_count(statement->compiled);
-
-    sql->status = KILN_OK;
-    sql->reported = false;
-    if (!is_alike) {
-        sqlite3_finalize(compiled);
-        sqlite3_free(flat);
-        return;
-    }
-    if (statement->original == NULL)
-        statement->original = statement->compiled;
-    else
-        sqlite3_finalize(statement->compiled);
-    statement->compiled = compiled;
-    statement->flat = flat;
-}
-
 struct sql_direct *
 sql_statement_direct_new(const kiln_sql_statement *statement)
 {
-    const char *text = statement->flat != NULL ? statement->flat : statement->text;
+    kiln_sql *sql = statement->sql;
 
-    return sql_direct_new(statement->sql, text, statement->compiled);
+    if (statement->query.is_flat)
+        return sql_direct_new(sql, statement->query.flat, statement->compiled);
+    struct sql_tree *tree =
+        statement->head.verb == HEAD_QUERY ? sql_tree_try(sql, statement->text) : NULL;
+    struct sql_direct *direct = sql_direct_new(sql, tree, statement->compiled);
+
+    sql_tree_release(tree);
+    return direct;
 }
 
 static kiln_status
@@ -132,16 +106,12 @@ text_compile(kiln_sql_statement *statement)
     kiln_status rc;
 
     SQL_TRY(sql_tree_take(sql, statement->text, &tree));
-    const bool writes = sql_node_writes(tree->root->first);
-
-    sql_tree_release(tree);
-    if (!writes) {
-        SQL_TRY(sql_prepare_outermost(sql, statement->text, &statement->compiled));
-        statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
-        const char *compiled = sqlite3_sql(statement->compiled);
-        if (compiled != NULL && strcmp(compiled, statement->text) != 0)
-            (void)sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->original, NULL);
-        flat_compile(statement);
+    if (!sql_node_writes(tree->root->first)) {
+        rc = sql_prepare_outermost(sql, tree, &statement->query);
+        statement->compiled = statement->query.statement;
+        if (rc == KILN_OK)
+            statement->parameter_count =
+                (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
         goto out;
     }
     SQL_TRY(sql_write_compile(sql, statement->text, &write));
@@ -150,10 +120,11 @@ text_compile(kiln_sql_statement *statement)
     statement->compiled = write->main;
     statement->parameter_count = write->parameter_count;
 out:
+    sql_tree_release(tree);
     return rc;
 }
 
-/* For a statement of several parts or with hints, or one that SQLite has not compiled yet. */
+/* For a statement that SQLite has compiled from another text, or not yet. */
 static kiln_status
 names_keep(kiln_sql_statement *statement)
 {
@@ -193,11 +164,8 @@ compiled_drop(kiln_sql_statement *statement)
 {
     if (statement->write != NULL)
         return;
-    sqlite3_finalize(statement->compiled);
-    sqlite3_finalize(statement->original);
-    sqlite3_free(statement->flat);
-    statement->compiled = statement->original = NULL;
-    statement->flat = NULL;
+    sql_prepared_free(&statement->query);
+    statement->compiled = NULL;
 }
 
 /* SQLite applies some pragmas while it compiles them. */
@@ -254,10 +222,9 @@ sql_statement_compile(kiln_sql_statement *statement)
     if (rc == KILN_INVALID)
         sql_suggest(sql, statement->text);
     SQL_TRY(rc);
-    const bool is_split = statement->write != NULL && statement->write->is_split;
-    const bool is_numbered = statement->flat != NULL || sql_has_hints(statement->compiled);
+    const char *compiled = sqlite3_sql(statement->compiled);
 
-    if (statement->names == NULL && (is_split || is_numbered))
+    if (statement->names == NULL && compiled != NULL && strcmp(compiled, statement->text) != 0)
         SQL_TRY(names_keep(statement));
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
@@ -367,15 +334,12 @@ kiln_sql_finalize(kiln_sql_statement *statement)
     if (statement->state == RUNNING_DIRECT)
         sql_direct_end(statement->direct);
     sql_direct_free(statement->direct);
-    if (statement->write == NULL)
-        sqlite3_finalize(statement->compiled);
-    sqlite3_finalize(statement->original);
+    sql_prepared_free(&statement->query);
     sql_write_free(statement->write);
     sqlite3_free((void *)statement->names);
     sql_arena_free(&statement->parameters);
     sql_arena_free(&statement->batch);
     sqlite3_free(statement->values);
-    sqlite3_free(statement->flat);
     sqlite3_free(statement->text);
     sqlite3_free(statement);
 }
@@ -423,13 +387,10 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= kiln_sql_column_count(statement))
         return NULL;
-    const char *name = sqlite3_column_name(result_of(statement), (int)index);
-    if (statement->flat != NULL)
-        return sqlite3_column_name(statement->original, (int)index);
-    bool corrected =
-        statement->original != NULL && name != NULL && strpbrk(name, " (=<>") != NULL &&
-        sqlite3_column_count(statement->original) == (int)kiln_sql_column_count(statement);
-    return corrected ? sqlite3_column_name(statement->original, (int)index) : name;
+    sqlite3_stmt *original = statement->query.original;
+    const bool is_current = sqlite3_column_count(original) == (int)kiln_sql_column_count(statement);
+
+    return sqlite3_column_name(is_current ? original : result_of(statement), (int)index);
 }
 
 const char *

@@ -4,6 +4,7 @@
 #define SQL_STATEMENT_H
 
 #include "internal/kiln_sql_frontend.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_write_internal.h"
 
 enum kind {
@@ -19,15 +20,14 @@ enum state { READY, RUNNING, RUNNING_DIRECT, RETURNING, FINISHED };
 struct kiln_sql_statement {
     kiln_sql *sql;
     kiln_sql_statement *next, **link;
-    sqlite3_stmt *compiled;
-    sqlite3_stmt *original;    /* it has the names of the columns if `compiled` has another text */
-    struct sql_write *write;   /* of an INSERT, UPDATE or DELETE; it owns `compiled` */
+    sqlite3_stmt *compiled;    /* one of the next two owns it */
+    struct sql_prepared query; /* of any statement but a write */
+    struct sql_write *write;   /* of an INSERT, UPDATE or DELETE */
     uint32_t returned;         /* the values of write->rows up to the end of the current row */
-    char **names;              /* of the parameters, if `write` has several parts */
+    char **names;              /* of the parameters, if SQLite has another text */
     struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
     struct sql_head head; /* of the text */
-    char *flat;           /* the query without its views (sql_flatten.h), or NULL */
     enum kind kind;
     enum state state;
     bool is_query, changes_rows, bound, keeps_instants;

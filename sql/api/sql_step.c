@@ -28,22 +28,15 @@ statement_recompile(kiln_sql_statement *statement)
 {
     kiln_sql_statement before = *statement;
 
-    statement->original = NULL;
-    statement->flat = NULL;
+    statement->query = (struct sql_prepared){0};
     statement->direct = NULL;
     kiln_status rc = sql_statement_compile(statement);
     if (rc != KILN_OK && statement->write == before.write) {
-        if (before.write == NULL && statement->compiled != before.compiled)
-            sqlite3_finalize(statement->compiled);
-        sqlite3_finalize(statement->original);
-        sqlite3_free(statement->flat);
+        sql_prepared_free(&statement->query);
         *statement = before;
         return rc;
     }
-    if (before.write == NULL)
-        sqlite3_finalize(before.compiled);
-    sqlite3_finalize(before.original);
-    sqlite3_free(before.flat);
+    sql_prepared_free(&before.query);
     sql_direct_free(before.direct);
     return rc;
 }
@@ -114,7 +107,7 @@ is_outdated(const kiln_sql_statement *statement)
 {
     const kiln_sql *sql = statement->sql;
 
-    if (statement->flat != NULL && sql_has_native_names(sql))
+    if (statement->query.is_flat && sql_has_native_names(sql))
         return true; /* a temporary table may hide one of its views now */
     return statement->generation != sql->generation || statement->outgrowths != sql->outgrowths;
 }
@@ -145,8 +138,7 @@ needs_schema_check(const kiln_sql *sql, const kiln_sql_statement *statement)
 {
     if (sql_is_external(sql) || sql->join_state == SQL_JOIN_DEFINED)
         return true; /* a definition may have been rolled back */
-    if (sql_has_seen(sql, SQL_SEEN_VIEW) ||
-        statement->original != NULL) /* the latter is a corrected text */
+    if (sql_has_seen(sql, SQL_SEEN_VIEW) || statement->query.is_corrected)
         return true;
     return sql_has_seen(sql, SQL_SEEN_TEMP) &&
            !sql->stamp_known; /* a temporary table may now hide a name */

@@ -165,7 +165,7 @@ sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
     memcpy(&array, array_inout, sizeof(array));
     array = capacity <= UINT32_MAX ? sqlite3_realloc64(array, capacity * element_size) : NULL;
     if (array == NULL)
-        return sql_no_memory(sql);
+        return sql != NULL ? sql_no_memory(sql) : KILN_NOMEM;
     memcpy(array_inout, &array, sizeof(array));
     *capacity_inout = (uint32_t)capacity;
     return KILN_OK;

@@ -28,7 +28,7 @@ kiln_status sql_run_owned(kiln_sql *sql, sqlite3 *sqlite, char *text);
 int sql_code(kiln_status status);
 /* Zeroed; free it with sqlite3_free. */
 void *sql_alloc(size_t size);
-/* Makes room for count + 1 elements in the array at *array_inout. */
+/* Makes room for count + 1 elements in the array at *array_inout.  `sql` may be NULL. */
 kiln_status sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
                      uint32_t *capacity_inout);
 /* `rc` is the status so far.  Free *text_out with sqlite3_free, also after an error. */

@@ -183,6 +183,7 @@ kiln_status sql_paths_expect(kiln_sql *sql, const char *text);
 const char *sql_text_compiled(const kiln_sql *sql);
 /* May the text name a stored or temporary view? */
 bool sql_names_view(kiln_sql *sql, const char *text);
+bool sql_tree_names_view(kiln_sql *sql, const struct sql_tree *tree); /* which may be NULL */
 /* In untrusted SQL, refuses a text with too many queries; for a view, together with all others. */
 kiln_status sql_queries_check(kiln_sql *sql, const char *text, bool is_view);
 bool sql_trusts_schema(const kiln_sql *sql);

@@ -191,7 +191,7 @@ is_indirect(kiln_sql *sql, const struct sql_tree *tree)
     SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_CALL))
         if (is_listing(at->name))
             return true;
-    return sql_names_view(sql, tree->text);
+    return sql_tree_names_view(sql, tree);
 }
 
 /* A join of tables needs all their columns, because a hash join must know the arrays. */

@@ -23,18 +23,24 @@ is_view_name(const kiln_sql *sql, struct sql_token token)
 }
 
 bool
-sql_names_view(kiln_sql *sql, const char *text)
+sql_tree_names_view(kiln_sql *sql, const struct sql_tree *tree)
 {
     if (sql_has_native_names(sql) || sql->object_count == 0)
         return sql_has_native_names(sql);
-    struct sql_tree *tree = sql_tree_try(sql, text);
-
-    if (tree == NULL)
+    if (tree == NULL || !tree->is_whole)
         return true;
-    bool names = is_view_name(sql, tree->head.table);
-
     SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE))
-        names = names || is_view_name(sql, source->name);
+        if (is_view_name(sql, source->name))
+            return true;
+    return is_view_name(sql, tree->head.table);
+}
+
+bool
+sql_names_view(kiln_sql *sql, const char *text)
+{
+    struct sql_tree *tree = sql->object_count > 0 ? sql_tree_try(sql, text) : NULL;
+    const bool names = sql_tree_names_view(sql, tree);
+
     sql_tree_release(tree);
     return names;
 }

@@ -262,11 +262,10 @@ select_find(const struct sql_tree *tree)
 }
 
 struct sql_direct *
-sql_direct_new(kiln_sql *sql, const char *text, sqlite3_stmt *compiled)
+sql_direct_new(kiln_sql *sql, const struct sql_tree *tree, sqlite3_stmt *compiled)
 {
-    if (!sql->owns_sqlite || sql->remote != NULL || !sql_token_is(sql_token_at(text), "SELECT"))
+    if (!sql->owns_sqlite || sql->remote != NULL)
         return NULL;
-    struct sql_tree *tree = sql_tree_try(sql, text);
     const struct sql_node *select = select_find(tree);
     struct sql_table *table =
         select != NULL ? sql_table_of_token(sql, select->first->next->first->name) : NULL;
@@ -282,7 +281,6 @@ sql_direct_new(kiln_sql *sql, const char *text, sqlite3_stmt *compiled)
         sql_direct_free(direct);
         direct = NULL;
     }
-    sql_tree_release(tree);
     return direct;
 }
 

@@ -4,10 +4,6 @@
 
 #include <stdlib.h>
 
-#include "sql/resolve/sql_origin.h"
-#include "sql/sql_read_internal.h"
-#include "sql/syntax/sql_edits.h"
-
 #define HINT_PREFIX "kiln$key_"
 
 enum { HINT_EQ, HINT_LT, HINT_LE, HINT_GT, HINT_GE, HINT_IS, HINT_OPS };
@@ -50,13 +46,20 @@ columns_match(const struct sql_node *a, const struct sql_node *b)
             sql_tokens_name_alike(a->qualifier, b->qualifier));
 }
 
+/* SQLite takes the collation of its operand. */
+static bool
+is_plus(const struct sql_node *value)
+{
+    return value->kind == TREE_PREFIX && value->name.text[0] == '+';
+}
+
 /* A key has no affinity or collation, so the expression must not have one either. */
 static struct template template_of(const struct sql_node *value)
 {
     struct template found = {.hash = 0xcbf29ce484222325u};
 
     value = sql_node_bare(value);
-    if (value->count == 0 || value->span.text[0] == '+' || value->kind == TREE_CAST ||
+    if (value->count == 0 || is_plus(value) || value->kind == TREE_CAST ||
         (value->kinds & (TREE_BIT(TREE_COLLATE) | TREE_BIT(TREE_QUERY))) != 0)
         return (struct template){0};
     SQL_EACH_NODE (at, value, ~TREE_BIT(TREE_PARENS)) {
@@ -70,8 +73,12 @@ static struct template template_of(const struct sql_node *value)
             continue;
         found.has_others |= at->kind == TREE_COLUMN;
         found.hash = token_hash(found.hash, at->name);
-        for (struct sql_token type = sql_token_at(at->kind == TREE_CAST ? at->first->span.end : "");
-             type.kind != SQL_END && type.text < at->span.end; type = sql_token_after(type))
+        if (at->kind != TREE_CAST)
+            continue;
+        const struct sql_span tail = sql_node_tail(at);
+
+        for (struct sql_token type = sql_token_at(tail.text); type.text < tail.end;
+             type = sql_token_after(type))
             found.hash = token_hash(found.hash, type);
     }
     return found.first != NULL ? found : (struct template){0};
@@ -173,15 +180,6 @@ hints_register(kiln_sql *sql)
     return KILN_OK;
 }
 
-bool
-sql_has_hints(sqlite3_stmt *statement)
-{
-    const char *text = sqlite3_sql(statement);
-
-    return text != NULL &&
-           (strstr(text, HINT_PREFIX) != NULL || strstr(text, SQL_WIDENED_MARK) != NULL);
-}
-
 /* The constraint's code has the operator, and the number of a key that has the template. */
 int
 sql_hint_find(const struct sql_table *table, const char *name,
@@ -229,7 +227,7 @@ sql_hint_resolve(const struct sql_table *table, struct sqlite3_index_constraint 
 
 struct hinter {
     kiln_sql *sql;
-    struct sql_tracer tracer;
+    struct sql_tracer *tracer;
     struct sql_edits edits;
     bool is_view;
     uint32_t hint_count;
@@ -277,7 +275,7 @@ source_of(const struct hinter *hinter, const struct sql_node *value,
     const struct sql_source *found = NULL, *source = NULL;
 
     SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN)) {
-        const struct sql_column *own = sql_sources_resolve(&hinter->tracer.sources, at, &source);
+        const struct sql_column *own = sql_sources_resolve(&hinter->tracer->sources, at, &source);
 
         if (own == NULL || (found != NULL && source != found))
             return NULL;
@@ -297,12 +295,12 @@ operand_fits(struct hinter *hinter, const struct sql_node *expression,
     kiln_status rc;
 
     operand = sql_node_bare(operand);
-    *fits_out = operand->span.text[0] != '+' && is_repeatable(operand, false);
+    *fits_out = !is_plus(operand) && is_repeatable(operand, false);
     if (!*fits_out)
         return KILN_OK;
-    SQL_TRY(sql_origin_find(&hinter->tracer, expression, &origin));
+    SQL_TRY(sql_origin_find(hinter->tracer, expression, &origin));
     *fits_out = sql_conversion_of(origin.column) == SQL_CONVERTS_NOTHING;
-    SQL_TRY(sql_origin_find(&hinter->tracer, operand, &origin));
+    SQL_TRY(sql_origin_find(hinter->tracer, operand, &origin));
     *fits_out &= sql_conversion_of(origin.column) == SQL_CONVERTS_NOTHING;
     if (operand->kind == TREE_COLUMN)
         *fits_out &= origin.column != NULL && origin.direct && !origin.collated && !origin.mixed &&
@@ -317,7 +315,7 @@ static bool
 place_fits(const struct hinter *hinter, const struct sql_node *comparison,
            const struct sql_node *expression, const struct template *template)
 {
-    const struct sql_sources *sources = &hinter->tracer.sources;
+    const struct sql_sources *sources = &hinter->tracer->sources;
     const struct sql_node *clause = sql_node_clause(comparison);
     const struct sql_token qualifier = template->first->qualifier;
     const struct sql_column *first;
@@ -333,23 +331,14 @@ place_fits(const struct hinter *hinter, const struct sql_node *comparison,
 
 /* ---- writing hints --------------------------------------------------------------------------- */
 
-/* Each ? of the operand gets the number that it has in the comparison. */
 static void
-hint_write(const struct template *template, int op, const struct sql_node *operand,
-           sqlite3_str *text)
+hint_write(struct hinter *hinter, const struct template *template, int op,
+           const struct sql_node *operand, sqlite3_str *text)
 {
-    const char *copied = operand->span.text;
     char name[HINT_NAME_BYTES];
 
-    sqlite3_str_appendf(text, "%s(%.*s, ", hint_name(template->hash, op, name),
-                        SQL_SPAN(template->first->span));
-    SQL_EACH_NODE (at, operand, TREE_BIT(TREE_PARAMETER)) {
-        if (at->name.size > 1)
-            continue;
-        sqlite3_str_appendf(text, "%.*s%u ", (int)(at->span.end - copied), copied, at->number);
-        copied = at->span.end;
-    }
-    sqlite3_str_appendf(text, "%.*s)", (int)(operand->span.end - copied), copied);
+    sqlite3_str_appendf(text, "%s(%.*s, @%u)", hint_name(template->hash, op, name),
+                        SQL_SPAN(template->first->span), sql_hole(&hinter->edits, operand));
 }
 
 /* What a comparison says about its first operand and another one, or with `mirrored` about its
@@ -399,11 +388,11 @@ comparison_hint(struct hinter *hinter, const struct sql_node *comparison,
 
     hinter->hint_count += count;
     for (const struct sql_node *at = first; at != end; at = at->next) {
-        sqlite3_str_appendall(text, at == first ? " AND (" : is_list ? " OR " : " AND ");
-        hint_write(&template, op_of(comparison, at, mirrored), at, text);
+        sqlite3_str_appendall(text, at == first ? "@0 AND (" : is_list ? " OR " : " AND ");
+        hint_write(hinter, &template, op_of(comparison, at, mirrored), at, text);
     }
-    sqlite3_str_appendall(text, ") ");
-    sql_edit_append(&hinter->edits, comparison->span.end, sqlite3_str_finish(text));
+    sqlite3_str_appendall(text, ")");
+    sql_edit_replace(&hinter->edits, comparison, sqlite3_str_finish(text));
 out:
     return rc;
 }
@@ -433,11 +422,11 @@ key_replace(struct hinter *hinter, const struct sql_node *value, bool has_row, c
 
     if (key < 0 || sql_node_has(source->node, TREE_INDEXED))
         return;
-    if (!is_plainly_named(&hinter->tracer.sources, source))
+    if (!is_plainly_named(&hinter->tracer->sources, source))
         return;
     const struct sql_token table = sql_source_name(source->node);
-    sql_edit_replace(&hinter->edits, value->span,
-                     sqlite3_mprintf(" %.*s.\"%w\"%s ", (int)table.size, table.text,
+    sql_edit_replace(&hinter->edits, value,
+                     sqlite3_mprintf("%.*s.\"%w\"%s", (int)table.size, table.text,
                                      source->table->columns[key].name, suffix));
 }
 
@@ -446,8 +435,7 @@ static bool
 alias_is_unused(const struct sql_node *root, const struct sql_node *result)
 {
     SQL_EACH_NODE (at, root, UINT64_MAX)
-        if ((at->span.text < result->span.text || at->span.end > result->span.end) &&
-            sql_tokens_name_alike(at->name, result->name))
+        if (sql_tokens_name_alike(at->name, result->name) && !sql_node_is_within(at, result))
             return false;
     return true;
 }
@@ -482,28 +470,26 @@ order_replace(struct hinter *hinter, const struct sql_node *query)
         sql_node_child(select, TREE_GROUP) != NULL)
         return;
     SQL_EACH_CHILD (key, order)
-        key_replace(hinter, key->first, (hinter->tracer.sources.tree->joins & TREE_LEFT) == 0, "");
+        key_replace(hinter, key->first, (hinter->tracer->sources.tree->joins & TREE_LEFT) == 0, "");
 }
 
-/* ---- correcting a text ----------------------------------------------------------------------- */
+/* ---- correcting a tree ----------------------------------------------------------------------- */
 
 /* `replace` may be NULL. */
 static kiln_status
-hinter_run(kiln_sql *sql, const char *text,
-           void (*replace)(struct hinter *hinter, const struct sql_node *query), char **text_out)
+hinter_run(struct sql_tracer *tracer,
+           void (*replace)(struct hinter *hinter, const struct sql_node *query))
 {
-    struct hinter hinter = {.sql = sql, .is_view = sql_token_defines(sql_token_at(text))};
+    kiln_sql *sql = tracer->sources.sql;
+    const struct sql_tree *tree = tracer->sources.tree;
+    const struct sql_node *statement = tree->root->first;
+    struct hinter hinter = {.sql = sql, .tracer = tracer, .is_view = sql_tree_defines(tree)};
     kiln_status rc;
 
-    *text_out = NULL;
     if (sql->template_count == 0)
         return KILN_OK;
     SQL_TRY(hints_register(sql));
     SQL_TRY(sql_read(sql));
-    SQL_TRY(sql_tracer_begin(sql, text, &hinter.tracer));
-    const struct sql_tree *tree = hinter.tracer.sources.tree;
-    const struct sql_node *statement = tree->root->first;
-
     if (!tree->is_whole || statement == NULL || (tree->joins & TREE_RIGHT) != 0)
         goto out;
     SQL_EACH_INNER_FIRST (at, statement,
@@ -517,35 +503,30 @@ hinter_run(kiln_sql *sql, const char *text,
         replace(&hinter,
                 sql_node_child(statement->kind == TREE_OTHER ? statement : tree->root, TREE_QUERY));
 out:
-    rc = sql_edits_finish(sql, &hinter.edits, hinter.tracer.sources.tree, rc, text_out);
-    sql_tracer_end(&hinter.tracer);
-    return rc;
+    return sql_tracer_edit(tracer, &hinter.edits, rc);
 }
 
 kiln_status
-sql_hints_add(kiln_sql *sql, const char *text, bool sorts, char **text_out)
+sql_hints_add(struct sql_tracer *tracer, bool sorts)
 {
-    return hinter_run(sql, text, sorts && sql->remote == NULL ? order_replace : NULL, text_out);
+    return hinter_run(tracer, sorts && tracer->sources.sql->remote == NULL ? order_replace : NULL);
 }
 
 kiln_status
-sql_index_view_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_index_view_correct(struct sql_tracer *tracer)
 {
-    struct sql_sources sources;
+    const struct sql_sources *sources = &tracer->sources;
     kiln_status rc;
 
-    *text_out = NULL;
-    if (!sql->owns_sqlite || sql->db == NULL)
+    if (!sources->sql->owns_sqlite || sources->sql->db == NULL)
         return KILN_OK;
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    for (uint32_t i = 0; i < sources.count; i++) {
-        if (sources.items[i].table == NULL)
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++) {
+        if (at->table == NULL)
             continue;
-        SQL_TRY(sql_table_load(sources.items[i].table));
-        sql_templates_note(sources.items[i].table);
+        SQL_TRY(sql_table_load(at->table));
+        sql_templates_note(at->table);
     }
-    rc = hinter_run(sql, text, results_replace, text_out);
+    rc = hinter_run(tracer, results_replace);
 out:
-    sql_sources_free(&sources);
     return rc;
 }

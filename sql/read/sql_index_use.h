@@ -19,19 +19,16 @@
 #ifndef BINDINGS_SQL_INDEX_USE_H
 #define BINDINGS_SQL_INDEX_USE_H
 
-#include "sql/catalog/sql_catalog.h"
+#include "sql/resolve/sql_origin.h"
 
 /* For xBestIndex.  Makes the templates of the table's keys known to the session. */
 void sql_templates_note(const struct sql_table *table);
 /* Adds hints for the known templates.  With `sorts`, a query's ORDER BY also names keys instead of
- * their expressions, so it must be corrected again when an index is dropped.  *text_out is NULL if
- * nothing changes. */
-kiln_status sql_hints_add(kiln_sql *sql, const char *text, bool sorts, char **text_out);
+ * their expressions, so it must be corrected again when an index is dropped. */
+kiln_status sql_hints_add(struct sql_tracer *tracer, bool sorts);
 /* The same for a stored view, which also returns keys instead of their expressions.  Such a view
  * must be created again when an index is dropped. */
-kiln_status sql_index_view_correct(kiln_sql *sql, const char *text, char **text_out);
-/* If so, SQLite has names for parameters that the caller has written as ?. */
-bool sql_has_hints(sqlite3_stmt *statement);
+kiln_status sql_index_view_correct(struct sql_tracer *tracer);
 /* xFindFunction for hints. */
 int sql_hint_find(const struct sql_table *table, const char *name,
                   void (**function_out)(sqlite3_context *, int, sqlite3_value **));

@@ -24,16 +24,16 @@ sql_seek_takes(const struct sql_source *source, const struct sql_column *column)
            sql_type_of(source->table, (int)(column - source->table->columns)) != SQL_INFERRED;
 }
 
-char *
-sql_seek_call(kiln_sql *sql, uint32_t place, bool descends, struct sql_span column)
+void
+sql_seek_call_write(kiln_sql *sql, uint32_t place, bool descends, struct sql_span column,
+                    sqlite3_str *text)
 {
     char name[sizeof(SEEK_PREFIX) + 1];
 
-    if (SQL_CHECK(NULL, place < SQL_SEEK_COLUMNS_MAX) != KILN_OK)
-        return NULL;
+    SQL_ASSERT(place < SQL_SEEK_COLUMNS_MAX);
     sqlite3_snprintf(sizeof(name), name, SEEK_PREFIX "%u", 2 * place + descends);
     (void)sqlite3_overload_function(sql->sqlite, name, 2); /* it keeps a function that exists */
-    return sqlite3_mprintf("%s(%.*s, ", name, SQL_SPAN(column));
+    sqlite3_str_appendf(text, "%s(%.*s, ", name, SQL_SPAN(column));
 }
 
 /* The comparisons that a proof relies on.  It holds if the values of each column are the same. */
@@ -131,24 +131,19 @@ columns_prove(struct proof *proof, const struct sql_node *all, struct known know
 
 /* ORMs bind a value once for each comparison.  If those differ, the hint has a null. */
 static void
-value_write(const struct sql_node *const *values, uint32_t count, sqlite3_str *text)
+value_write(const struct sql_node *const *values, uint32_t count, struct sql_edits *edits,
+            sqlite3_str *text)
 {
+    const uint32_t first = sql_hole(edits, values[0]);
+
     sqlite3_str_appendall(text, "CASE WHEN 1");
     for (uint32_t i = 1; i < count; i++) {
-        char *first = sql_copy_numbered(values[0]), *other = sql_copy_numbered(values[i]);
+        const uint32_t other = sql_hole(edits, values[i]);
 
-        if (first != NULL && other != NULL)
-            sqlite3_str_appendf(text, " AND %s = %s AND typeof(%s) = typeof(%s)", first, other,
-                                first, other);
-        else
-            sqlite3_str_appendall(text, " AND 0");
-        sqlite3_free(first);
-        sqlite3_free(other);
+        sqlite3_str_appendf(text, " AND @%u = @%u AND typeof(@%u) = typeof(@%u)", first, other,
+                            first, other);
     }
-    char *value = sql_copy_numbered(values[0]);
-
-    sqlite3_str_appendf(text, " THEN %s END", value != NULL ? value : "NULL");
-    sqlite3_free(value);
+    sqlite3_str_appendf(text, " THEN @%u END", first);
 }
 
 void
@@ -165,18 +160,15 @@ sql_seek_hint(const struct sql_sources *sources, const struct sql_seek_order *or
             continue;
         sqlite3_str *text = sqlite3_str_new(NULL);
 
-        sqlite3_str_appendall(text, ")");
+        sqlite3_str_appendall(text, "@0");
         for (uint32_t i = 0; i < proven && proof.keys[i].count > 0; i++) {
-            char *call = sql_seek_call(sources->sql, i, (order->descending >> i & 1) != 0,
-                                       proof.keys[i].column->span);
-
-            if (call == NULL)
-                break;
-            sqlite3_str_appendf(text, " AND %z", call);
-            value_write(proof.keys[i].values, proof.keys[i].count, text);
-            sqlite3_str_appendall(text, ") ");
+            sqlite3_str_appendall(text, " AND ");
+            sql_seek_call_write(sources->sql, i, (order->descending >> i & 1) != 0,
+                                proof.keys[i].column->span, text);
+            value_write(proof.keys[i].values, proof.keys[i].count, edits, text);
+            sqlite3_str_appendall(text, ")");
         }
-        sql_edit_enclose(edits, at->span, sqlite3_mprintf(" ("), sqlite3_str_finish(text));
+        sql_edit_replace(edits, at, sqlite3_str_finish(text));
         return;
     }
 }

@@ -31,8 +31,9 @@ struct sql_seek_order {
 
 /* Can a seek compare this column of the source? */
 bool sql_seek_takes(const struct sql_source *source, const struct sql_column *column);
-/* The start of a hint, up to its value.  With `descends`, greater values precede the key. */
-char *sql_seek_call(kiln_sql *sql, uint32_t place, bool descends, struct sql_span column);
+/* Writes a hint up to its value.  With `descends`, greater values precede the key. */
+void sql_seek_call_write(kiln_sql *sql, uint32_t place, bool descends, struct sql_span column,
+                         sqlite3_str *text);
 /* Adds the hints for the first conjunct of a WHERE that begins a page of the order. */
 void sql_seek_hint(const struct sql_sources *sources, const struct sql_seek_order *order,
                    const struct sql_node *where, struct sql_edits *edits);

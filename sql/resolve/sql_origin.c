@@ -32,26 +32,75 @@ struct list {
     uint32_t capacity;
 };
 
+static kiln_status
+trace_begin(struct sql_tracer *tracer, kiln_status rc)
+{
+    tracer->trace = sql_alloc(sizeof(*tracer->trace));
+    return rc == KILN_OK && tracer->trace == NULL ? sql_no_memory(tracer->sources.sql) : rc;
+}
+
 kiln_status
 sql_tracer_begin(kiln_sql *sql, const char *text, struct sql_tracer *tracer)
 {
-    kiln_status rc = sql_sources_find(sql, text, &tracer->sources);
+    return trace_begin(tracer, sql_sources_find(sql, text, &tracer->sources));
+}
 
-    tracer->trace = sql_alloc(sizeof(*tracer->trace));
-    return rc == KILN_OK && tracer->trace == NULL ? sql_no_memory(sql) : rc;
+kiln_status
+sql_tracer_begin_with(kiln_sql *sql, struct sql_tree *tree, struct sql_tracer *tracer)
+{
+    tree->references++;
+    return trace_begin(tracer, sql_sources_of(sql, tree, &tracer->sources));
+}
+
+static void
+trace_clear(struct sql_trace *trace)
+{
+    if (trace == NULL)
+        return;
+    SQL_ASSERT(trace->depth == 0);
+    for (struct known *at = trace->known; at != NULL; at = at->next)
+        sql_sources_free(&at->view);
+    sql_arena_free(&trace->arena);
+    *trace = (struct sql_trace){0};
+}
+
+/* The next correction may trace with other callbacks, so the trace is cleared in any case. */
+kiln_status
+sql_tracer_edit(struct sql_tracer *tracer, struct sql_edits *edits, kiln_status rc)
+{
+    struct sql_sources *sources = &tracer->sources;
+    const bool changes = edits->count > 0;
+
+    trace_clear(tracer->trace);
+    tracer->draws_find = NULL;
+    rc = sql_edits_apply(sources->sql, edits, &sources->tree, rc);
+    if (rc != KILN_OK || !changes)
+        return rc;
+    sqlite3_free(sources->items);
+    return sql_sources_of(sources->sql, sources->tree, sources);
 }
 
 void
 sql_tracer_end(struct sql_tracer *tracer)
 {
-    if (tracer->trace != NULL) {
-        SQL_ASSERT(tracer->trace->depth == 0);
-        for (struct known *at = tracer->trace->known; at != NULL; at = at->next)
-            sql_sources_free(&at->view);
-        sql_arena_free(&tracer->trace->arena);
-    }
+    trace_clear(tracer->trace);
     sqlite3_free(tracer->trace);
     sql_sources_free(&tracer->sources);
+}
+
+kiln_status
+sql_tracer_finish(struct sql_tracer *tracer, kiln_status rc, char **text_out)
+{
+    struct sql_sources *sources = &tracer->sources;
+
+    *text_out = NULL;
+    if (rc == KILN_OK && sources->tree->is_edited) {
+        SQL_TRY(sql_tree_print(sources->sql, &sources->tree));
+        rc = sql_copy(sources->sql, sources->tree->text, text_out);
+    }
+out:
+    sql_tracer_end(tracer);
+    return rc;
 }
 
 bool
@@ -791,7 +840,7 @@ value_trace(struct sql_tracer *tracer, const struct sql_node *value, struct sql_
         origin_out->collated = origin_out->inherits = false;
         return rc;
     case TREE_PARENS:
-        rc = note_read(tracer, value->span, origin_out);
+        rc = note_read(tracer, sql_node_lead(value->first, NULL), origin_out);
         if (rc != KILN_OK || origin_out->column != NULL)
             return rc;
         return sql_origin_find(tracer, value->first, origin_out);
@@ -824,9 +873,9 @@ origin_of_form(const struct sql_node *value)
         origin.types = origin.settled ? SQL_TYPES_NULL : 1 << KILN_BYTES;
         origin.no_text = true;
     } else if (value->kind == TREE_CAST) {
-        const char *as = value->first->span.end;
+        const struct sql_span type = sql_node_tail(value);
 
-        origin.types = types_of_name(as, (int)(value->span.end - as));
+        origin.types = types_of_name(type.text, (int)(type.end - type.text));
         origin.has_affinity = true;
     } else if (value->kind == TREE_STRING || sql_node_calls(value, texts) ||
                (value->kind == TREE_INFIX && sql_token_is(value->name, "||"))) {

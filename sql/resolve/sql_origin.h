@@ -11,6 +11,7 @@
 
 #include "sql/resolve/sql_sources.h"
 #include "sql/sql_read_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 /* A set of types has the bit 1 << type for each kiln_type, and other bits for arrays. */
 enum {
@@ -53,7 +54,7 @@ struct sql_origins {
     uint32_t count;
 };
 
-/* The state for one text.  Results stay valid until sql_tracer_end. */
+/* The state for one tree.  Results stay valid until sql_tracer_edit or sql_tracer_end. */
 struct sql_tracer {
     struct sql_sources sources;
     struct sql_trace *trace; /* shared with the tracers of views */
@@ -67,7 +68,14 @@ struct sql_tracer {
 
 /* Call sql_tracer_end after an error too.  A session with a database must have a transaction. */
 kiln_status sql_tracer_begin(kiln_sql *sql, const char *text, struct sql_tracer *tracer);
+/* The same for a tree, which gets a reference. */
+kiln_status sql_tracer_begin_with(kiln_sql *sql, struct sql_tree *tree, struct sql_tracer *tracer);
+/* Ends a correction: sql_edits_apply, after which the tracer continues with the edited tree. */
+kiln_status sql_tracer_edit(struct sql_tracer *tracer, struct sql_edits *edits, kiln_status rc);
 void sql_tracer_end(struct sql_tracer *tracer);
+/* The same, with the text of the tree from sqlite3_malloc if `rc` is KILN_OK.  *text_out is NULL if
+ * there have been no edits. */
+kiln_status sql_tracer_finish(struct sql_tracer *tracer, kiln_status rc, char **text_out);
 /* Has it traced a query with several SELECTs, or several rows of VALUES? */
 bool sql_tracer_has_compound(const struct sql_tracer *tracer);
 
@@ -91,7 +99,7 @@ bool sql_column_note(const struct sql_table *table, const struct sql_column *col
 /* The same for a value of a widened column that has this type.  It always appends. */
 void sql_type_note(const struct sql_table *table, const struct sql_column *column, kiln_type type,
                    sqlite3_str *text);
-#define SQL_WIDENED_MARK "/*kiln$widened*/" /* in a text whose parameters have got numbers */
+#define SQL_WIDENED_MARK "/*kiln$widened*/" /* in a text that sql_widened.h has corrected */
 kiln_status sql_view_column_note(kiln_sql *sql, const char *view, struct sql_token column,
                                  sqlite3_str *text, bool *noted_out);
 bool sql_has_origin_note(const char *text);

@@ -91,7 +91,7 @@ uses_collect(const struct sql_table *table, const struct sql_tree *tree, struct 
             use_of(at->first) != USE_CONTENTS)
             outlined |= column_bit(table, sql_node_bare(at->first));
     outlined &= choice->used;
-    if (outlined == 0 || reads_unnamed(tree) || sql_names_view(table->sql, tree->text))
+    if (outlined == 0 || reads_unnamed(tree) || sql_tree_names_view(table->sql, tree))
         return;
     SQL_EACH_NODE (value, tree->root, TREE_BIT(TREE_COLUMN)) {
         const uint64_t bit = column_bit(table, value);
@@ -112,7 +112,7 @@ unnamed_find(const struct sql_table *table, const struct sql_tree *tree)
     char name[SQL_NAME_BYTES];
     uint64_t named = table->key_column >= 0 ? UINT64_C(1) << table->key_column % 64 : 0;
 
-    if (reads_unnamed(tree) || sql_names_view(table->sql, tree->text))
+    if (reads_unnamed(tree) || sql_tree_names_view(table->sql, tree))
         return 0;
     SQL_EACH_NODE (value, tree->root, TREE_BIT(TREE_COLUMN)) {
         const int number = sql_token_name(value->name, name) ? sql_column_find(table, name) : -1;

@@ -68,8 +68,15 @@ sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources)
     *sources = (struct sql_sources){.sql = sql};
     const kiln_status rc = sql_tree_take(sql, text, &sources->tree);
 
-    if (rc != KILN_OK || sources->tree->source_count == 0)
-        return rc;
+    return rc == KILN_OK ? sql_sources_of(sql, sources->tree, sources) : rc;
+}
+
+kiln_status
+sql_sources_of(kiln_sql *sql, struct sql_tree *tree, struct sql_sources *sources)
+{
+    *sources = (struct sql_sources){.sql = sql, .tree = tree};
+    if (tree->source_count == 0)
+        return KILN_OK;
     sources->items = sqlite3_malloc64(sources->tree->source_count * sizeof(*sources->items));
     if (sources->items == NULL)
         return sql_no_memory(sql);
@@ -114,9 +121,10 @@ sql_scope_of(const struct sql_node *node)
 const struct sql_node *
 sql_scope_alias(const struct sql_node *scope, const struct sql_node *column)
 {
-    return column->qualifier.size == 0 && column->span.text >= scope->first->span.end
-               ? sql_result_named(scope, column->name)
-               : NULL;
+    const struct sql_node *result =
+        column->qualifier.size == 0 ? sql_result_named(scope, column->name) : NULL;
+
+    return result != NULL && !sql_node_is_within(column, scope->first) ? result : NULL;
 }
 
 bool

@@ -30,6 +30,8 @@ struct sql_sources {
 
 /* errors: those of sql_tree_take.  Call sql_sources_free in any case. */
 kiln_status sql_sources_find(kiln_sql *sql, const char *text, struct sql_sources *sources);
+/* The same for a tree, whose reference it takes over.  errors: KILN_NOMEM. */
+kiln_status sql_sources_of(kiln_sql *sql, struct sql_tree *tree, struct sql_sources *sources);
 void sql_sources_free(struct sql_sources *sources); /* which may be zeroed */
 
 /* The innermost table of WITH that a SOURCE names; NULL: none.  Each table of a WITH is visible in

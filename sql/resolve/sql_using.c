@@ -3,7 +3,6 @@
 #include "sql/resolve/sql_using.h"
 
 #include "sql/resolve/sql_widened.h"
-#include "sql/syntax/sql_edits.h"
 
 #define ALIAS_FORMAT "kiln$from%u" /* for a subquery without a name */
 
@@ -131,7 +130,7 @@ out:
     return rc;
 }
 
-/* ---- the new text ---------------------------------------------------------------------------- */
+/* ---- the new join ---------------------------------------------------------------------------- */
 
 /* `name` NULL stands for all columns. */
 static void
@@ -172,7 +171,7 @@ star_replace(struct sql_tracer *tracer, const struct sql_node *from, const struc
         }
     }
 out:
-    sql_edit_replace(edits, star->span, sqlite3_str_finish(text));
+    sql_edit_replace(edits, star->parent, sqlite3_str_finish(text));
     return rc;
 }
 
@@ -205,24 +204,10 @@ names_qualify(struct sql_tracer *tracer, const struct sql_node *left, const char
         sqlite3_str *text = sqlite3_str_new(NULL);
 
         column_append(text, " ", left, name);
-        sql_edit_replace(edits, at->span, sqlite3_str_finish(text));
+        sql_edit_replace(edits, at, sqlite3_str_finish(text));
     }
 out:
     return rc;
-}
-
-static void
-natural_remove(const struct sql_node *right, struct sql_edits *edits)
-{
-    const struct sql_node *before = right->parent->first;
-
-    while (before->next != right)
-        before = before->next;
-    for (struct sql_token at = sql_token_at(before->span.end); at.text < right->span.text;
-         at = sql_token_after(at))
-        if (sql_token_is(at, "NATURAL"))
-            sql_edit_replace(edits, (struct sql_span){at.text, at.text + at.size},
-                             sqlite3_mprintf(" "));
 }
 
 /* Returns the ON in `on`. */
@@ -258,14 +243,12 @@ join_rewrite(struct sql_tracer *tracer, const struct sql_node *right, struct sql
 
     EACH_SOURCE(at, from)
     if (sql_source_name(at).size == 0)
-        sql_edit_append(edits, at->span.end, sqlite3_mprintf(" AS " ALIAS_FORMAT " ", at->number));
-    if (using_of(right) != NULL) {
-        sql_edit_replace(edits, (struct sql_span){right->span.end, right->next->span.end},
-                         sqlite3_str_finish(on));
-    } else {
-        sql_edit_append(edits, right->span.end, sqlite3_str_finish(on));
-        natural_remove(right, edits);
-    }
+        sql_edit_alias(edits, at, sqlite3_mprintf(ALIAS_FORMAT, at->number));
+    if (using_of(right) != NULL)
+        sql_edit_remove(edits, right->next);
+    else
+        sql_edit_join(edits, right, (right->op & TREE_LEFT) != 0 ? "LEFT JOIN" : "JOIN");
+    sql_edit_insert(edits, right, TREE_ON, sqlite3_str_finish(on));
     SQL_EACH_CHILD (result, from->parent->first) {
         const struct sql_node *value = result->first;
 
@@ -275,24 +258,24 @@ join_rewrite(struct sql_tracer *tracer, const struct sql_node *right, struct sql
     return rc;
 }
 
+/* One join changes the names that the next one sees, so each is applied at once. */
 kiln_status
-sql_using_correct(struct sql_tracer *tracer, char **text_out)
+sql_using_correct(struct sql_tracer *tracer)
 {
-    const struct sql_sources *sources = &tracer->sources;
     struct sql_edits edits = {0};
-    bool changes = false;
     kiln_status rc = KILN_OK;
 
-    for (uint32_t i = 0; i < sources->count && !changes; i++) {
-        const struct sql_node *source = sources->items[i].node;
+    for (uint32_t i = 0; i < tracer->sources.count; i++) {
+        const struct sql_node *source = tracer->sources.items[i].node;
+        bool changes = false;
 
         if (source->parent->kind == TREE_FROM)
             SQL_TRY(join_judge(tracer, source, &changes));
         if (changes)
-            SQL_TRY(join_rewrite(tracer, source, &edits));
+            SQL_TRY(sql_tracer_edit(tracer, &edits, join_rewrite(tracer, source, &edits)));
     }
 out:
-    return sql_edits_finish(sources->sql, &edits, sources->tree, rc, text_out);
+    return rc;
 }
 
 /* ---- the pairs of a join that stays ---------------------------------------------------------- */

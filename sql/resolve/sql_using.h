@@ -14,9 +14,8 @@
 
 #include "sql/resolve/sql_origin.h"
 
-/* Corrects the first join that needs it.  *text_out is NULL if there is none.
- * errors: those of sql_origin_find. */
-kiln_status sql_using_correct(struct sql_tracer *tracer, char **text_out);
+/* errors: those of sql_origin_find and sql_edits_apply. */
+kiln_status sql_using_correct(struct sql_tracer *tracer);
 
 typedef kiln_status sql_joined_visitor(void *context, const struct sql_node *join,
                                        const struct sql_origin *own,

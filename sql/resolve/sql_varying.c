@@ -3,8 +3,6 @@
 #include "sql/resolve/sql_varying.h"
 
 #include "sql/resolve/sql_functions.h"
-#include "sql/resolve/sql_origin.h"
-#include "sql/syntax/sql_edits.h"
 
 #define COMPARING                                                                                  \
     (TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) | TREE_BIT(TREE_PATTERN))
@@ -28,8 +26,7 @@ is_correlated(const struct sql_sources *sources, const struct sql_node *query)
 
     SQL_EACH_NODE (at, query, TREE_BIT(TREE_COLUMN))
         if (sql_sources_resolve(sources, at, &source) != NULL &&
-            (source->node->span.text < query->span.text ||
-             source->node->span.end > query->span.end))
+            !sql_node_is_within(source->node, query))
             return true;
     return sql_query_names_outer(query);
 }
@@ -207,44 +204,39 @@ out:
     return rc;
 }
 
-/* Most statements have no such call, and need no tracer. */
+/* Most statements have no such call, and need no tracing. */
 static bool
-may_draw(kiln_sql *sql, const char *text)
+may_draw(kiln_sql *sql, const struct sql_tree *tree)
 {
-    struct sql_tree *tree = sql_tree_try(sql, text);
-    bool may = false;
-
-    if (tree == NULL || (tree->root->kinds & (TREE_BIT(TREE_WHERE) | TREE_BIT(TREE_ON))) == 0)
-        goto out;
+    if (!tree->is_whole || (tree->root->kinds & (TREE_BIT(TREE_WHERE) | TREE_BIT(TREE_ON))) == 0)
+        return false;
     SQL_EACH_NODE (call, tree->root, TREE_BIT(TREE_CALL)) {
         const struct sql_node *up = call;
 
         while (sql_node_is_value(up) && up->kind != TREE_QUERY)
             up = up->parent;
         /* No condition sees a result of the outermost query that has no alias. */
-        may = may || (!(up->kind == TREE_RESULT && up->name.size == 0 &&
-                        up->parent->parent->span.text == tree->root->span.text) &&
-                      sql_call_varies(sql, call));
+        const bool is_unseen =
+            up->kind == TREE_RESULT && up->name.size == 0 && sql_node_begins(up->parent->parent);
+
+        if (!is_unseen && sql_call_varies(sql, call))
+            return true;
     }
-    may = may || sql_names_view(sql, text);
-out:
-    sql_tree_release(tree);
-    return may;
+    return sql_tree_names_view(sql, tree);
 }
 
-/* ---- correcting a text ----------------------------------------------------------------------- */
+/* ---- correcting a tree ----------------------------------------------------------------------- */
 
 /* SQLite copies the bounds of a BETWEEN too, so that becomes two comparisons. */
 static void
 between_split(const struct sql_node *between, struct sql_edits *edits)
 {
-    const struct sql_node *column = between->first, *low = column->next, *high = low->next;
+    const uint32_t column = sql_hole(edits, between->first);
+    const uint32_t low = sql_hole(edits, between->first->next);
+    const uint32_t high = sql_hole(edits, between->last);
 
-    sql_edit_replace(edits, (struct sql_span){column->span.end, low->span.text},
-                     sqlite3_mprintf(" >= ("));
-    sql_edit_replace(edits, (struct sql_span){low->span.end, high->span.text},
-                     sqlite3_mprintf(") AND %.*s <= (", SQL_SPAN(column->span)));
-    sql_edit_enclose(edits, between->span, sqlite3_mprintf(" ("), sqlite3_mprintf(")) "));
+    sql_edit_replace(edits, between,
+                     sqlite3_mprintf("@%u >= @%u AND @%u <= @%u", column, low, column, high));
 }
 
 static void
@@ -257,15 +249,14 @@ comparison_correct(const struct sql_sources *sources, const struct drawn *drawn,
     const enum form form = form_choose(sources, drawn);
 
     if (form == FOR_EACH_ROW)
-        sql_edit_enclose(edits, comparison->span, sqlite3_mprintf(" +("), sqlite3_mprintf(") "));
+        sql_edit_replace(edits, comparison, sqlite3_mprintf("+@0"));
     if (form == WITH_COLLATION)
-        sql_edit_enclose(edits, other->span, sqlite3_mprintf(" ("),
-                         sqlite3_mprintf(") COLLATE " SQL_DRAWN_COLLATION " "));
+        sql_edit_replace(edits, other, sqlite3_mprintf("@0 COLLATE " SQL_DRAWN_COLLATION));
     for (const struct sql_node *at = comparison; form == IN_SUBQUERY && at != NULL;) {
         const bool varies = sql_call_varies(sources->sql, at);
 
         if (varies)
-            sql_edit_enclose(edits, at->span, sqlite3_mprintf(" (SELECT "), sqlite3_mprintf(") "));
+            sql_edit_replace(edits, at, sqlite3_mprintf("(SELECT @0)"));
         at = varies ? sql_node_skip(comparison, at) : evaluated_next(sources, comparison, at);
     }
     if (form == IN_SUBQUERY && comparison->kind == TREE_BETWEEN)
@@ -273,24 +264,19 @@ comparison_correct(const struct sql_sources *sources, const struct drawn *drawn,
 }
 
 kiln_status
-sql_varying_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_varying_correct(struct sql_tracer *tracer)
 {
-    struct sql_tracer tracer = {0};
     struct sql_edits edits = {0};
     struct drawn drawn = {0};
     kiln_status rc;
 
-    *text_out = NULL;
-    if (!may_draw(sql, text))
+    if (!may_draw(tracer->sources.sql, tracer->sources.tree))
         return KILN_OK;
-    SQL_TRY(sql_read(sql));
-    SQL_TRY(sql_tracer_begin(sql, text, &tracer));
-    while ((rc = drawn_next(&tracer, &drawn)) == KILN_OK && drawn.comparison != NULL)
-        comparison_correct(&tracer.sources, &drawn, &edits);
+    SQL_TRY(sql_read(tracer->sources.sql));
+    while ((rc = drawn_next(tracer, &drawn)) == KILN_OK && drawn.comparison != NULL)
+        comparison_correct(&tracer->sources, &drawn, &edits);
 out:
-    rc = sql_edits_finish(sql, &edits, tracer.sources.tree, rc, text_out);
-    sql_tracer_end(&tracer);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, rc);
 }
 
 /* ---- a corrected condition ------------------------------------------------------------------- */

@@ -17,7 +17,7 @@
 #ifndef SQL_VARYING_H
 #define SQL_VARYING_H
 
-#include "sql/sql_read_internal.h"
+#include "sql/resolve/sql_origin.h"
 
 /* How a table must treat a condition. */
 enum sql_drawing {
@@ -28,8 +28,7 @@ enum sql_drawing {
 
 /* Is it a CALL of a program's function that lacks SQLITE_DETERMINISTIC? */
 bool sql_call_varies(kiln_sql *sql, const struct sql_node *node);
-/* *text_out is NULL if nothing changes. */
-kiln_status sql_varying_correct(kiln_sql *sql, const char *text, char **text_out);
+kiln_status sql_varying_correct(struct sql_tracer *tracer);
 /* For a condition that the table can take.  `collation` is the one that SQLite reports. */
 enum sql_drawing sql_varying_drawing(const struct sql_table *table,
                                      const struct sql_condition *condition, const char *collation);

@@ -5,7 +5,6 @@
 #include "sql/read/sql_forms.h"
 #include "sql/resolve/sql_using.h"
 #include "sql/resolve/sql_varying.h"
-#include "sql/syntax/sql_edits.h"
 
 #define COMPARING                                                                                  \
     (TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) | TREE_BIT(TREE_CASE) |   \
@@ -13,7 +12,7 @@
 
 enum { FAR_TIME = KILN_ANY }; /* the class of instants that read as counts */
 enum { SHOWN_AS_TEXT = 1 << KILN_DATETIME | 1 << KILN_GROUP };
-enum { SUBJECTS_MAX = 4, TEXT_BYTES_MAX = 256 << 20 };
+enum { SUBJECTS_MAX = 4 };
 
 /* A class is named by a kiln_type, and KILN_INT stands for all numbers.  The first test that is
  * true decides.  In a test, @ is the value. */
@@ -61,7 +60,8 @@ struct comparison {
 
 struct writer {
     struct sql_tracer *tracer;
-    sqlite3_str *text;
+    struct sql_edits edits;
+    sqlite3_str *text;          /* the template for one comparison */
     sql_widened_visitor *visit; /* for sql_widened_pairs_each */
     void *context;
 };
@@ -287,60 +287,48 @@ subjects_add(struct writer *writer, struct comparison *comparison, const struct 
 
 /* ---- copies ---------------------------------------------------------------------------------- */
 
-/* NOLINTBEGIN(misc-no-recursion): SQLite has compiled the text, which limits its depth */
-static kiln_status node_write(struct writer *writer, const struct sql_node *node);
-
-/* A column of a query is written as that of kiln$rows. */
-static kiln_status
-part_write(struct writer *writer, const struct part *part)
+static void
+node_write(struct writer *writer, const struct sql_node *node)
 {
-    if (part->width == 0)
-        return node_write(writer, part->node);
-    sqlite3_str_appendf(writer->text, "c%u", part->place);
-    return KILN_OK;
+    sqlite3_str_appendf(writer->text, " @%u ", sql_hole(&writer->edits, node));
 }
 
-/* Writes a text in which @ stands for the part. */
-static kiln_status
+/* Writes a text in which @ stands for the part.  A column of a query is that of kiln$rows. */
+static void
 pattern_write(struct writer *writer, const char *pattern, const struct part *part)
 {
-    kiln_status rc = KILN_OK;
-
     for (const char *at; (at = strchr(pattern, '@')) != NULL; pattern = at + 1) {
-        sqlite3_str_appendf(writer->text, "%.*s(", (int)(at - pattern), pattern);
-        SQL_TRY(part_write(writer, part));
-        sqlite3_str_appendall(writer->text, ")");
+        sqlite3_str_append(writer->text, pattern, (int)(at - pattern));
+        if (part->width == 0)
+            sqlite3_str_appendf(writer->text, "(@%u)", sql_hole(&writer->edits, part->node));
+        else
+            sqlite3_str_appendf(writer->text, "(c%u)", part->place);
     }
     sqlite3_str_appendall(writer->text, pattern);
-out:
-    return rc;
 }
 
 /* Writes the test for a class.  It needs the tag only if the subject may have twins. */
-static kiln_status
+static void
 test_write(struct writer *writer, const struct subject *subject, const struct class *class)
 {
     const struct sql_origin *origin = &subject->part.origin;
     const unsigned tags = sql_tags_of_types(origin->widened.types);
-    kiln_status rc;
 
-    SQL_TRY(pattern_write(writer, class->test, &subject->part));
+    pattern_write(writer, class->test, &subject->part);
     if (class->tag == SQL_TAG_NONE || (tags >> class->tag & 2) == 0)
-        goto out;
+        return;
     writer->tracer->sources.sql->seen |= SQL_SEEN_TAGS;
-    SQL_TRY(pattern_write(writer, " AND " SQL_IS_FUNCTION "(@", &subject->part));
+    pattern_write(writer, " AND " SQL_IS_FUNCTION "(@", &subject->part);
     sqlite3_str_appendf(writer->text, ", %d, %d, '%q.%q'", class->tag,
                         sql_tags_of_types(origin->widened.other_types), origin->widened.table->name,
                         origin->widened.column->name);
     if (subject->operand != NULL)
-        SQL_TRY(pattern_write(writer, ", @", &(struct part){.node = subject->operand}));
+        pattern_write(writer, ", @", &(struct part){.node = subject->operand});
     sqlite3_str_appendall(writer->text, ")");
-out:
-    return rc;
 }
 
 /* Writes the subject as a column of the chosen class would have it. */
-static kiln_status
+static void
 subject_write(struct writer *writer, const struct subject *subject)
 {
     const struct sql_origin *origin = &subject->part.origin;
@@ -350,10 +338,8 @@ subject_write(struct writer *writer, const struct subject *subject)
     sqlite3_str_appendall(writer->text, " ");
     sql_type_note(origin->widened.table, origin->widened.column,
                   class->type == FAR_TIME ? KILN_DATETIME : (kiln_type) class->type, writer->text);
-    const kiln_status rc = pattern_write(writer, casts ? "CAST(@ AS " : "@", &subject->part);
-
+    pattern_write(writer, casts ? "CAST(@ AS " : "@", &subject->part);
     sqlite3_str_appendf(writer->text, casts ? "%s)) " : ") ", class->cast);
-    return rc;
 }
 
 /* NULL: the node, or that column of it, is no subject, or has no class in this copy. */
@@ -371,39 +357,34 @@ subject_find(const struct comparison *comparison, const struct sql_node *node, u
 }
 
 /* Opens a query on kiln$rows, which has the rows of a query, a table or a list. */
-static kiln_status
+static void
 rows_open(struct writer *writer, const struct sql_node *rows, uint32_t width)
 {
-    kiln_status rc = KILN_OK;
-
     for (uint32_t i = 0; i < width; i++)
         sqlite3_str_appendf(writer->text, "%sc%u", i > 0 ? ", " : " (WITH kiln$rows(", i);
     sqlite3_str_appendall(writer->text, ") AS (");
     if (rows->kind == TREE_ROW) {
         SQL_EACH_CHILD (at, rows)
-            SQL_TRY(pattern_write(writer, at == rows->first ? "VALUES @" : ", @",
-                                  &(struct part){.node = at}));
+            pattern_write(writer, at == rows->first ? "VALUES @" : ", @",
+                          &(struct part){.node = at});
     } else {
         sqlite3_str_appendall(writer->text, "SELECT * FROM ");
-        SQL_TRY(node_write(writer, rows));
+        node_write(writer, rows);
     }
     sqlite3_str_appendall(writer->text, ") SELECT ");
-out:
-    return rc;
 }
 
 /* Writes those rows of a query that have the chosen classes. */
-static kiln_status
+static void
 rows_write(struct writer *writer, const struct comparison *comparison, const struct part *column)
 {
     const struct subject *subject;
-    kiln_status rc;
 
-    SQL_TRY(rows_open(writer, column->node, column->width));
+    rows_open(writer, column->node, column->width);
     for (uint32_t i = 0; i < column->width; i++) {
         sqlite3_str_appendall(writer->text, i > 0 ? ", " : "");
         if ((subject = subject_find(comparison, column->node, i)) != NULL)
-            SQL_TRY(subject_write(writer, subject));
+            subject_write(writer, subject);
         else
             sqlite3_str_appendf(writer->text, "c%u", i);
     }
@@ -412,37 +393,36 @@ rows_write(struct writer *writer, const struct comparison *comparison, const str
         if ((subject = subject_find(comparison, column->node, i)) == NULL)
             continue;
         sqlite3_str_appendall(writer->text, " AND ");
-        SQL_TRY(test_write(writer, subject, subject->chosen));
+        test_write(writer, subject, subject->chosen);
     }
     sqlite3_str_appendall(writer->text, ") ");
-out:
-    return rc;
 }
 
+/* NOLINTBEGIN(misc-no-recursion): the parser limits the depth, and SUBJECTS_MAX the choices */
 /* Writes a node of the comparison, with the chosen classes. */
-static kiln_status
+static void
 copy_write(struct writer *writer, const struct comparison *comparison, const struct sql_node *node)
 {
-    const char *done = node->span.text;
-    kiln_status rc = KILN_OK;
+    const struct sql_span tail = sql_node_tail(node);
+    const struct sql_node *previous = NULL;
 
     SQL_EACH_CHILD (at, node) {
         const struct subject *subject = subject_find(comparison, at, UINT32_MAX);
-        const bool has_parts = sql_node_bare(at)->kind == TREE_ROW || at->kind == TREE_WHEN;
+        const bool is_hole = sql_node_is_value(at) || at->kind == TREE_SOURCE;
+        const struct sql_span lead = sql_node_lead(at, previous);
 
-        SQL_TRY(SQL_CHECK(writer->tracer->sources.sql, at->span.text >= done));
-        sql_span_append(writer->text, (struct sql_span){done, at->span.text});
-        done = at->span.end;
-        if (subject == NULL)
-            SQL_TRY(has_parts ? copy_write(writer, comparison, at) : node_write(writer, at));
-        else if (subject->part.width == 0)
-            SQL_TRY(subject_write(writer, subject));
+        sqlite3_str_appendf(writer->text, "%.*s ", SQL_SPAN(lead));
+        previous = at;
+        if (subject != NULL && subject->part.width == 0)
+            subject_write(writer, subject);
+        else if (subject != NULL)
+            rows_write(writer, comparison, &subject->part);
+        else if (is_hole && sql_node_bare(at)->kind != TREE_ROW)
+            node_write(writer, at);
         else
-            SQL_TRY(rows_write(writer, comparison, &subject->part));
+            copy_write(writer, comparison, at);
     }
-    sql_span_append(writer->text, (struct sql_span){done, node->span.end});
-out:
-    return rc;
+    sqlite3_str_appendf(writer->text, "%.*s ", SQL_SPAN(tail));
 }
 
 /* Is it the class of all values that pass no earlier test, apart from NULL? */
@@ -455,14 +435,14 @@ is_rest(const struct subject *subject, const struct class *class)
 }
 
 /* Writes a copy for each choice of classes for the subjects from `first` on. */
-static kiln_status
+static void
 choice_write(struct writer *writer, struct comparison *comparison, uint32_t first)
 {
-    kiln_status rc;
-
     SQL_ASSERT(first <= comparison->count);
-    if (first == comparison->count || first == SUBJECTS_MAX)
-        return copy_write(writer, comparison, comparison->node);
+    if (first == comparison->count || first == SUBJECTS_MAX) {
+        copy_write(writer, comparison, comparison->node);
+        return;
+    }
     struct subject *subject = &comparison->subjects[first];
     const bool has_rows = subject->part.width > 0;
 
@@ -475,21 +455,20 @@ choice_write(struct writer *writer, struct comparison *comparison, uint32_t firs
             if (is_rest(subject, class))
                 sqlite3_str_appendall(writer->text, "1");
             else
-                SQL_TRY(test_write(writer, subject, class));
+                test_write(writer, subject, class);
             sqlite3_str_appendall(writer->text, " THEN ");
         }
         subject->chosen = class;
-        SQL_TRY(choice_write(writer, comparison, first + 1));
+        choice_write(writer, comparison, first + 1);
         if (has_rows)
             sqlite3_str_appendall(writer->text, comparison->node->negated ? " AND " : " OR ");
     }
     subject->chosen = NULL;
     sqlite3_str_appendall(writer->text, has_rows ? "" : " ELSE ");
-    SQL_TRY(choice_write(writer, comparison, first + 1));
+    choice_write(writer, comparison, first + 1);
     sqlite3_str_appendall(writer->text, has_rows ? ") " : " END) ");
-out:
-    return rc;
 }
+/* NOLINTEND(misc-no-recursion) */
 
 /* ---- conditions that a table can serve ------------------------------------------------------- */
 
@@ -528,44 +507,38 @@ has_forms(const struct sql_origin *origin)
     return !origin->has_affinity || origin->types == 1 << KILN_TEXT;
 }
 
-static kiln_status
+static void
 hint_write(struct writer *writer, const struct comparison *comparison, const struct part *column,
-           const struct part *operand)
+           const struct part *operand, bool is_left)
 {
     const bool converts = column->origin.widened.column != NULL && has_forms(&operand->origin);
-    const bool is_left = column->node->span.text < operand->node->span.text;
-    kiln_status rc;
 
     if (!may_search(writer, comparison->node, column) || has_collation(&column->origin, true))
-        return KILN_OK;
+        return;
     if (operand->origin.collated || (!is_left && has_collation(&operand->origin, false)))
-        return KILN_OK;
-    SQL_TRY(pattern_write(writer,
-                          converts ? " AND " SQL_CONVERTS_FUNCTION "(@, "
-                                   : " AND " SQL_CONVERTED_FUNCTION "(@, ",
-                          column));
-    rc = pattern_write(writer, "@)", operand);
-out:
-    return rc;
+        return;
+    pattern_write(writer,
+                  converts ? " AND " SQL_CONVERTS_FUNCTION "(@, "
+                           : " AND " SQL_CONVERTED_FUNCTION "(@, ",
+                  column);
+    pattern_write(writer, "@)", operand);
 }
 
 static kiln_status
 hints_write(struct writer *writer, struct comparison *comparison, const struct part *left,
             const struct part *right)
 {
-    kiln_status rc = KILN_OK;
-
     if (left->width + right->width > 0)
-        return rc;
+        return KILN_OK;
     if (classes_find(&left->origin, &right->origin, right->node) == 0 &&
         classes_find(&right->origin, &left->origin, left->node) == 0) { /* in a row value */
-        SQL_TRY(pattern_write(writer, " AND @ = ", left));
-        return pattern_write(writer, "@", right);
+        pattern_write(writer, " AND @ = ", left);
+        pattern_write(writer, "@", right);
+    } else {
+        hint_write(writer, comparison, left, right, true);
+        hint_write(writer, comparison, right, left, false);
     }
-    SQL_TRY(hint_write(writer, comparison, left, right));
-    rc = hint_write(writer, comparison, right, left);
-out:
-    return rc;
+    return KILN_OK;
 }
 
 /* Writes `AND n IN (the forms of all its operands)`. */
@@ -592,8 +565,8 @@ forms_write(struct writer *writer, const struct comparison *comparison)
         return rc;
     if (!has_forms(&column.origin) || column.origin.widened.column != NULL)
         return rc;
-    SQL_TRY(pattern_write(writer, " AND @ IN", &subject->part));
-    SQL_TRY(rows_open(writer, rows, 1));
+    pattern_write(writer, " AND @ IN", &subject->part);
+    rows_open(writer, rows, 1);
     sqlite3_str_appendf(writer->text, "iif(column1 < %d, " SQL_FORM_FUNCTION "(c0, column1), ",
                         SQL_FORMS);
     if ((subject->classes & 1 << KILN_GROUP) != 0) {
@@ -625,88 +598,26 @@ may_vary(kiln_sql *sql, const struct sql_node *node)
 }
 
 static kiln_status
-comparison_write(struct writer *writer, struct comparison *comparison)
+comparison_replace(struct writer *writer, struct comparison *comparison)
 {
     const struct sql_node *node = comparison->node;
-    kiln_sql *sql = writer->tracer->sources.sql;
-    kiln_status rc;
-
-    sqlite3_str_appendall(writer->text, " (" SQL_WIDENED_MARK);
-    SQL_TRY(choice_write(writer, comparison, 0));
-    if (sql_node_clause(node) != NULL && !may_vary(sql, node)) {
-        if (node->kind == TREE_COMPARE && node->op == SQLITE_INDEX_CONSTRAINT_EQ)
-            SQL_TRY(pairs_visit(writer, comparison, hints_write));
-        if (node->kind == TREE_IN && !node->negated)
-            SQL_TRY(forms_write(writer, comparison));
-    }
-    sqlite3_str_appendall(writer->text, ") ");
-    if (sqlite3_str_length(writer->text) > TEXT_BYTES_MAX)
-        rc = refuse(sql, &comparison->subjects->part.origin, "in so many nested subqueries",
-                    "CAST the column");
-out:
-    return rc;
-}
-
-/* Copies change the order of the parameters, so each gets its number. */
-static kiln_status
-node_write(struct writer *writer, const struct sql_node *node)
-{
-    struct comparison comparison = {.node = node};
-
-    if (node->kind == TREE_PARAMETER) {
-        sqlite3_str_appendf(writer->text, " ?%u ", node->number);
-        return KILN_OK;
-    }
-    const kiln_status rc = pairs_visit(writer, &comparison, subjects_add);
-
-    if (rc != KILN_OK)
-        return rc;
-    return comparison.count > 0 ? comparison_write(writer, &comparison)
-                                : copy_write(writer, &comparison, node);
-}
-/* NOLINTEND(misc-no-recursion) */
-
-/* ---- statements ------------------------------------------------------------------------------ */
-
-/* Is it in the WHERE of the outermost query? */
-static bool
-is_in_where(const struct sql_node *node, const struct sql_node *root)
-{
-    const struct sql_node *query = sql_node_find(root, NULL, TREE_BIT(TREE_QUERY));
-    const struct sql_node *where =
-        query != NULL ? sql_node_child(sql_query_select(query), TREE_WHERE) : NULL;
-
-    return where != NULL && node->span.text >= where->span.text &&
-           node->span.end <= where->span.end;
-}
-
-/* The next comparison after `at` that has subjects; comparison->node is NULL after the last. */
-static kiln_status
-comparison_next(struct writer *writer, bool keeps_where, const struct sql_node *at,
-                struct comparison *comparison)
-{
-    const struct sql_node *root = writer->tracer->sources.tree->root;
+    const bool has_hints =
+        sql_node_clause(node) != NULL && !may_vary(writer->tracer->sources.sql, node);
     kiln_status rc = KILN_OK;
 
-    for (; at != NULL; at = at->first != NULL ? at->first : sql_node_skip(root, at)) {
-        *comparison = (struct comparison){.node = at};
-        if ((TREE_BIT(at->kind) & COMPARING) != 0 && !(keeps_where && is_in_where(at, root)))
-            rc = pairs_visit(writer, comparison, subjects_add);
-        if (rc != KILN_OK || comparison->count > 0)
-            return rc;
-    }
-    comparison->node = NULL;
+    writer->text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(writer->text, "(" SQL_WIDENED_MARK);
+    choice_write(writer, comparison, 0);
+    if (has_hints && node->kind == TREE_COMPARE && node->op == SQLITE_INDEX_CONSTRAINT_EQ)
+        rc = pairs_visit(writer, comparison, hints_write);
+    if (has_hints && node->kind == TREE_IN && !node->negated)
+        rc = forms_write(writer, comparison);
+    sqlite3_str_appendall(writer->text, ")");
+    sql_edit_replace(&writer->edits, node, sqlite3_str_finish(writer->text));
     return rc;
 }
 
-/* Numbers the parameters in a span that is not copied. */
-static void
-parameters_number(const struct sql_node *root, struct sql_span span, struct sql_edits *edits)
-{
-    SQL_EACH_NODE (at, root, TREE_BIT(TREE_PARAMETER))
-        if (at->span.text >= span.text && at->span.end <= span.end)
-            sql_edit_replace(edits, at->span, sqlite3_mprintf(" ?%u ", at->number));
-}
+/* ---- statements ------------------------------------------------------------------------------ */
 
 static kiln_status
 pair_report(const struct writer *writer, const struct sql_node *node, const struct part *own,
@@ -756,29 +667,27 @@ out:
     return rc;
 }
 
+/* Inner comparisons come first, so the copies of an operand have their corrections. */
 kiln_status
-sql_widened_correct(struct sql_tracer *tracer, bool keeps_where, char **text_out)
+sql_widened_correct(struct sql_tracer *tracer, bool keeps_where)
 {
-    const struct sql_tree *tree = tracer->sources.tree;
-    struct sql_span rest = sql_span_of(tree->text);
+    const struct sql_node *root = tracer->sources.tree->root;
+    const struct sql_node *query =
+        keeps_where ? sql_node_find(root, NULL, TREE_BIT(TREE_QUERY)) : NULL;
+    const struct sql_node *kept =
+        query != NULL ? sql_node_child(sql_query_select(query), TREE_WHERE) : NULL;
     struct writer writer = {.tracer = tracer};
-    struct sql_edits edits = {0};
-    struct comparison comparison;
-    kiln_status rc = comparison_next(&writer, keeps_where, tree->root, &comparison);
+    kiln_status rc = KILN_OK;
 
-    while (rc == KILN_OK && comparison.node != NULL) {
-        const struct sql_node *node = comparison.node;
+    SQL_EACH_INNER_FIRST (at, root, COMPARING) {
+        struct comparison comparison = {.node = at};
 
-        parameters_number(tree->root, (struct sql_span){rest.text, node->span.text}, &edits);
-        rest.text = node->span.end;
-        writer.text = sqlite3_str_new(NULL);
-        rc = comparison_write(&writer, &comparison);
-        sql_edit_replace(&edits, node->span, sqlite3_str_finish(writer.text));
-        if (rc == KILN_OK)
-            rc =
-                comparison_next(&writer, keeps_where, sql_node_skip(tree->root, node), &comparison);
+        if (kept != NULL && sql_node_is_within(at, kept))
+            continue;
+        SQL_TRY(pairs_visit(&writer, &comparison, subjects_add));
+        if (comparison.count > 0)
+            SQL_TRY(comparison_replace(&writer, &comparison));
     }
-    if (edits.count > 0)
-        parameters_number(tree->root, rest, &edits);
-    return sql_edits_finish(tracer->sources.sql, &edits, tree, rc, text_out);
+out:
+    return sql_tracer_edit(tracer, &writer.edits, rc);
 }

@@ -15,7 +15,7 @@
  * tag (sql/catalog/sql_tags.h).
  *
  * A CAST brings an affinity.  A note (sql_type_note) gives the value one of kiln's own types, so
- * sql_compare.c must correct the text afterwards.  A row evaluates only one copy.
+ * sql_compare.c must correct the tree afterwards.  A row evaluates only one copy.
  *
  * In `x IN (SELECT n ...)`, each copy has the rows of one class, and OR joins the copies.
  * An equality also gets a condition that an index or a hash join can serve (sql/read/sql_forms.h).
@@ -27,9 +27,9 @@
 
 #include "sql/resolve/sql_origin.h"
 
-/* With `keeps_where`, the WHERE of the outermost query stays.  *text_out is NULL if nothing changes.
- * errors: KILN_UNSUPPORTED, and those of sql_origin_find. */
-kiln_status sql_widened_correct(struct sql_tracer *tracer, bool keeps_where, char **text_out);
+/* With `keeps_where`, the WHERE of the outermost query stays.
+ * errors: KILN_UNSUPPORTED, and those of sql_origin_find and sql_edits_apply. */
+kiln_status sql_widened_correct(struct sql_tracer *tracer, bool keeps_where);
 
 /* Is `own` widened, and may it convert the values of the other column? */
 bool sql_widened_converts(const struct sql_origin *own, const struct sql_origin *other);

@@ -3,7 +3,7 @@
  * sql/rewrite/sql_compare.c -- makes a comparison convert a value as storing it would.
  *
  * A column of one of kiln's own types stores another value than it is given: 1 for 'true', UTC for
- * a time with a zone, and JSON without its spaces.  SQLite does not know that, so the text of each
+ * a time with a zone, and JSON without its spaces.  SQLite does not know that, so each
  * comparison whose operand has such an origin (sql_origin.h) is corrected:
  *
  *     keep <> 'true'              keep <> 1
@@ -24,11 +24,10 @@
 #include "sql/resolve/sql_widened.h"
 #include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_assert.h"
-#include "sql/syntax/sql_edits.h"
 
 struct corrector {
     kiln_sql *sql;
-    struct sql_tracer tracer;
+    struct sql_tracer *tracer;
     struct sql_edits edits;
 };
 
@@ -53,23 +52,32 @@ struct part {
     const struct sql_node *node; /* NULL in a query */
     struct sql_origin origin;
     const char *collation; /* that a conversion must keep; may be NULL */
-    char *before, *after;  /* in a query, the texts around its name */
+    const char *before;    /* in a query, the texts around its name */
+    char *after;
 };
 
 /* ---- one pair of values ---------------------------------------------------------------------- */
 
 static kiln_status
-part_enclose(struct corrector *corrector, struct part *part, char *before, char *after)
+part_enclose(struct corrector *corrector, struct part *part, const char *before, char *after)
 {
+    if (after == NULL)
+        return sql_no_memory(corrector->sql);
     if (part->node != NULL) {
-        sql_edit_enclose(&corrector->edits, part->node->span, before, after);
+        sql_edit_replace(&corrector->edits, part->node, sqlite3_mprintf("%s@0%z", before, after));
         return KILN_OK;
     }
-    SQL_REQUIRE(corrector->sql, part->before == NULL && part->after == NULL);
+    SQL_REQUIRE(corrector->sql, part->after == NULL);
     part->before = before;
     part->after = after;
     part->side->changes = true;
-    return before != NULL && after != NULL ? KILN_OK : sql_no_memory(corrector->sql);
+    return KILN_OK;
+}
+
+static kiln_status
+part_collate(struct corrector *corrector, struct part *part)
+{
+    return part_enclose(corrector, part, "", sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION));
 }
 
 static bool
@@ -100,8 +108,7 @@ part_convert(struct corrector *corrector, struct part *part, const struct sql_or
         if (!parsed && !(named && to->mixed && strlen(word) == 1))
             return KILN_OK;
         if (parsed && (flags & SQL_STORED_CHECKS) == 0) {
-            sql_edit_replace(&corrector->edits, part->node->span,
-                             sqlite3_mprintf(" %d ", (int)value));
+            sql_edit_replace(&corrector->edits, part->node, sqlite3_mprintf("%d", (int)value));
             return KILN_OK;
         }
     }
@@ -109,7 +116,7 @@ part_convert(struct corrector *corrector, struct part *part, const struct sql_or
 
     if (after != NULL && part->collation != NULL)
         after = sqlite3_mprintf("%zCOLLATE \"%w\" ", after, part->collation);
-    return part_enclose(corrector, part, sqlite3_mprintf(" " SQL_STORED_FUNCTION "("), after);
+    return part_enclose(corrector, part, SQL_STORED_FUNCTION "(", after);
 }
 
 static bool
@@ -142,8 +149,7 @@ instants_collate(struct corrector *corrector, struct part *left, struct part *ri
     if (part->origin.collated)
         return KILN_OK;
     part->origin.collated = true;
-    return part_enclose(corrector, part, sqlite3_mprintf(" "),
-                        sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
+    return part_collate(corrector, part);
 }
 
 static bool
@@ -167,9 +173,9 @@ column_check(struct corrector *corrector, const struct part *left, struct part *
 
     if (arguments == NULL)
         return sql_no_memory(corrector->sql);
-    return part_enclose(corrector, right, sqlite3_mprintf(" (SELECT "),
-                        sqlite3_mprintf(" WHERE typeof(" SQL_STORED_FUNCTION "(%.*s%z) <> '') ",
-                                        SQL_SPAN(left->node->span), arguments));
+    return part_enclose(corrector, right, "(SELECT ",
+                        sqlite3_mprintf(" WHERE typeof(" SQL_STORED_FUNCTION "(@%u%z) <> '')",
+                                        sql_hole(&corrector->edits, left->node), arguments));
 }
 
 /* Is `column IS NULL` an alternative to the comparison? */
@@ -240,7 +246,7 @@ pair_correct(struct corrector *corrector, struct part *left, struct part *right,
 static kiln_status
 side_open(struct corrector *corrector, const struct sql_node *node, bool rows, struct side *side)
 {
-    struct sql_tracer *tracer = &corrector->tracer;
+    struct sql_tracer *tracer = corrector->tracer;
     const struct sql_node *bare = sql_node_bare(node);
     kiln_status rc = KILN_OK;
 
@@ -271,7 +277,7 @@ part_take(struct corrector *corrector, struct side *side, uint32_t number, struc
         return KILN_OK;
     part->node = side->next;
     side->next = part->node != side->node ? part->node->next : NULL;
-    return sql_origin_find(&corrector->tracer, part->node, &part->origin);
+    return sql_origin_find(corrector->tracer, part->node, &part->origin);
 }
 
 static void
@@ -280,7 +286,6 @@ part_end(struct part *part, uint32_t number, bool compared)
     if (compared && part->side->results != NULL)
         sqlite3_str_appendf(part->side->results, "%s%sc%u%s", number > 0 ? ", " : "", part->before,
                             number, part->after);
-    sqlite3_free(part->before);
     sqlite3_free(part->after);
 }
 
@@ -291,23 +296,26 @@ side_close(struct corrector *corrector, struct side *side, kiln_status rc)
 
     if (rc != KILN_OK || !side->changes)
         goto out;
+    const bool is_arm = side->node->kind == TREE_SELECT || side->node->kind == TREE_VALUES;
+
     /* Its COLLATE would no longer take precedence. */
     SQL_EACH_NODE (at, side->node, TREE_BIT(TREE_COLLATE))
-        if (side->origins.count > 1 && !sql_token_is(at->name, SQL_TIME_COLLATION) &&
-            side->node->kind != TREE_SELECT && side->node->kind != TREE_VALUES)
+        if (side->origins.count > 1 && !sql_token_is(at->name, SQL_TIME_COLLATION) && !is_arm)
             SQL_TRY(sql_fail(corrector->sql, KILN_UNSUPPORTED,
                              "cannot compare a row value that has one of kiln's own types with a "
                              "subquery that has COLLATE; use EXISTS"));
-    const bool is_table = side->node->kind == TREE_SOURCE;
-    sqlite3_str *before = sqlite3_str_new(NULL);
+    if (results == NULL)
+        SQL_TRY(sql_no_memory(corrector->sql));
+    const char *rows = is_arm ? "(@0)" : "@0";
+    sqlite3_str *text = sqlite3_str_new(NULL);
 
+    if (side->node->kind == TREE_SOURCE)
+        rows = "(SELECT * FROM @0)";
+    sqlite3_str_appendall(text, is_arm ? "SELECT * FROM" : "");
     for (uint32_t i = 0; i < side->origins.count; i++)
-        sqlite3_str_appendf(before, "%sc%u", i > 0 ? ", " : " (WITH kiln$in(", i);
-    sqlite3_str_appendall(before, is_table ? ") AS (SELECT * FROM " : ") AS ");
-    sql_edit_enclose(&corrector->edits, side->node->span, sqlite3_str_finish(before),
-                     results != NULL ? sqlite3_mprintf("%s SELECT %s FROM kiln$in) ",
-                                                       is_table ? ")" : "", results)
-                                     : NULL);
+        sqlite3_str_appendf(text, "%sc%u", i > 0 ? ", " : " (WITH kiln$in(", i);
+    sqlite3_str_appendf(text, ") AS %s SELECT %s FROM kiln$in)", rows, results);
+    sql_edit_replace(&corrector->edits, side->node, sqlite3_str_finish(text));
 out:
     sqlite3_free(results);
     return rc;
@@ -344,13 +352,13 @@ list_correct(struct corrector *corrector, const struct comparison *comparison)
     struct side side = {0};
     struct part left = {.side = &side, .node = comparison->node->first}, right = {.side = &side};
     const bool rows = sql_node_bare(left.node)->kind == TREE_ROW;
-    kiln_status rc = sql_origin_find(&corrector->tracer, left.node, &left.origin);
+    kiln_status rc = sql_origin_find(corrector->tracer, left.node, &left.origin);
 
     for (right.node = comparison->node->last->first; rc == KILN_OK && right.node != NULL;
          right.node = right.node->next) {
         if (rows)
             rc = sides_correct(corrector, comparison, right.node, false);
-        else if ((rc = sql_origin_find(&corrector->tracer, right.node, &right.origin)) == KILN_OK)
+        else if ((rc = sql_origin_find(corrector->tracer, right.node, &right.origin)) == KILN_OK)
             rc = pair_correct(corrector, &left, &right, comparison, true);
     }
     return rc;
@@ -399,8 +407,7 @@ result_convert(struct corrector *corrector, struct part *part, struct sql_origin
     if (is_first && (part->origin.collated || inherits))
         to->mixed = false;
     else if (is_first)
-        return part_enclose(corrector, part, sqlite3_mprintf(" "),
-                            sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
+        return part_collate(corrector, part);
     return KILN_OK;
 }
 
@@ -426,7 +433,7 @@ result_check(struct corrector *corrector, struct part *part, const struct sql_or
     if (after != NULL && part->collation != NULL)
         after = sqlite3_mprintf("%zCOLLATE \"%w\" ", after, part->collation);
     corrector->sql->seen |= SQL_SEEN_TAGS;
-    return part_enclose(corrector, part, sqlite3_mprintf(" " SQL_MEETS_FUNCTION "("), after);
+    return part_enclose(corrector, part, SQL_MEETS_FUNCTION "(", after);
 }
 
 /* A * has no text for each column, and the tree lacks some rows of an INSERT's VALUES.  Such a row
@@ -440,7 +447,7 @@ row_convert(struct corrector *corrector, const struct sql_node *row, struct sql_
         arm->kind == TREE_VALUES && is_first && arm->parent->parent->kind == TREE_INSERT;
     struct side side = {.node = arm};
     bool encloses = may_lack_rows;
-    kiln_status rc = sql_origins_of_row(&corrector->tracer, row, &side.origins);
+    kiln_status rc = sql_origins_of_row(corrector->tracer, row, &side.origins);
 
     if (rc != KILN_OK || side.origins.count != wanted.count || (may_lack_rows && row != arm->first))
         return rc;
@@ -465,13 +472,7 @@ row_convert(struct corrector *corrector, const struct sql_node *row, struct sql_
         if (encloses && part.origin.name != NULL)
             sqlite3_str_appendf(side.results, " AS \"%w\"", part.origin.name);
     }
-    if (side.changes)
-        sql_edit_enclose(&corrector->edits, arm->span, sqlite3_mprintf("("), sqlite3_mprintf(")"));
-    rc = side_close(corrector, &side, rc);
-    if (side.changes)
-        sql_edit_enclose(&corrector->edits, arm->span, sqlite3_mprintf(" SELECT * FROM"),
-                         sqlite3_mprintf(" "));
-    return rc;
+    return side_close(corrector, &side, rc);
 }
 
 /* The next row of the SELECTs and VALUES up to `last`.  `row` NULL gives the first. */
@@ -525,7 +526,7 @@ key_renumber(struct corrector *corrector, const struct sql_node *key, const stru
             if (!key_repeats(key, result->first))
                 continue;
             if (wanted.items[place].mixed || wanted.items[place].widened.column != NULL)
-                sql_edit_replace(&corrector->edits, key->span, sqlite3_mprintf(" %u ", place + 1));
+                sql_edit_replace(&corrector->edits, key, sqlite3_mprintf("%u", place + 1));
             return;
         }
     }
@@ -545,9 +546,9 @@ compound_correct(struct corrector *corrector, const struct sql_node *query)
     if (last == NULL)
         goto out;
     first = row_next(last, NULL);
-    SQL_TRY(sql_origins_of_row(&corrector->tracer, first, &wanted));
+    SQL_TRY(sql_origins_of_row(corrector->tracer, first, &wanted));
     for (row = first; (row = row_next(last, row)) != NULL;) {
-        SQL_TRY(sql_origins_of_row(&corrector->tracer, row, &own));
+        SQL_TRY(sql_origins_of_row(corrector->tracer, row, &own));
         for (uint32_t i = 0; i < wanted.count && i < own.count; i++) {
             struct sql_origin *to = &wanted.items[i], *other = &own.items[i];
             const enum sql_conversion conversion = sql_conversion_of(to->column);
@@ -584,7 +585,7 @@ key_trace(struct corrector *corrector, const struct sql_node *value,
     if (!sql_node_integer(sql_node_bare(value), &place) &&
         (value->kind != TREE_COLUMN || sql_query_select(query) != NULL))
         return KILN_OK;
-    const kiln_status rc = sql_origins_of_query(&corrector->tracer, query, &results);
+    const kiln_status rc = sql_origins_of_query(corrector->tracer, query, &results);
 
     for (uint32_t i = results.count; i > 0; i--)
         if (i == place || (value->kind == TREE_COLUMN && results.items[i - 1].name != NULL &&
@@ -605,7 +606,7 @@ value_collate(struct corrector *corrector, const struct sql_node *value, bool me
 {
     const bool is_result = value->parent->kind == TREE_RESULT;
     struct part part = {.node = sql_node_bare(value)};
-    kiln_status rc = sql_origin_find(&corrector->tracer, value, &part.origin);
+    kiln_status rc = sql_origin_find(corrector->tracer, value, &part.origin);
 
     if (rc == KILN_OK && value->parent->kind == TREE_KEY &&
         value->parent->parent->parent->kind == TREE_QUERY)
@@ -619,8 +620,7 @@ value_collate(struct corrector *corrector, const struct sql_node *value, bool me
         !part.origin.collated &&
         (may_drop || !(is_column(&part) || part.node->kind == TREE_NUMBER)) &&
         !(is_result && merges && part.origin.mixed))
-        sql_edit_append(&corrector->edits, value->span.end,
-                        sqlite3_mprintf(" COLLATE " SQL_TIME_COLLATION " "));
+        rc = part_collate(corrector, &(struct part){.node = value});
     return rc;
 }
 
@@ -646,12 +646,12 @@ sorts_correct(struct corrector *corrector, const struct sql_node *root)
     SQL_EACH_INNER_FIRST (at, root,
                           TREE_BIT(TREE_KEY) | TREE_BIT(TREE_CALL) | TREE_BIT(TREE_RESULT)) {
         const struct sql_node *owner = at->parent->parent;
-        const bool sorts =
-            at->kind == TREE_CALL ? sql_node_calls(at, extremes) && sql_node_is_value(at->first)
-            : at->kind == TREE_KEY
-                ? owner->kind != TREE_UPSERT
-                : owner->kind == TREE_SELECT &&
-                      (owner->span.text != root->span.text || sql_node_has(root, TREE_ORDER));
+        const bool sorts = at->kind == TREE_CALL
+                               ? sql_node_calls(at, extremes) && sql_node_is_value(at->first)
+                           : at->kind == TREE_KEY
+                               ? owner->kind != TREE_UPSERT
+                               : owner->kind == TREE_SELECT &&
+                                     (!sql_node_begins(owner) || sql_node_has(root, TREE_ORDER));
         if (sorts)
             SQL_TRY(value_collate(corrector, at->first, merges));
     }
@@ -672,7 +672,7 @@ node_correct(struct corrector *corrector, const struct sql_node *node)
     kiln_status rc = KILN_OK;
 
     if (node->kind == TREE_USING || node->kind == TREE_SOURCE)
-        return sql_joined_pairs_each(&corrector->tracer, node, joined_check, corrector->sql);
+        return sql_joined_pairs_each(corrector->tracer, node, joined_check, corrector->sql);
     if (node->kind == TREE_IN)
         return node->last->kind == TREE_ROW
                    ? list_correct(corrector, &comparison)
@@ -688,79 +688,52 @@ node_correct(struct corrector *corrector, const struct sql_node *node)
 }
 
 static kiln_status
-tracer_begin(kiln_sql *sql, const char *text, struct sql_tracer *tracer)
-{
-    const kiln_status rc = sql_tracer_begin(sql, text, tracer);
-
-    if (rc != KILN_OK || tracer->sources.tree->is_whole)
-        return rc;
-    return sql_fail(sql, KILN_UNSUPPORTED,
-                    "cannot convert the comparisons of this statement, because kiln does not "
-                    "know all of its syntax");
-}
-
-/* Continues with `text` unless that is NULL.  It takes the place of *kept_inout. */
-static kiln_status
-tracer_restart(struct corrector *corrector, char *text, char **kept_inout)
-{
-    if (text == NULL)
-        return KILN_OK;
-    sql_tracer_end(&corrector->tracer);
-    corrector->tracer = (struct sql_tracer){0};
-    sqlite3_free(*kept_inout);
-    *kept_inout = text;
-    return tracer_begin(corrector->sql, text, &corrector->tracer);
-}
-
-static kiln_status
-corrector_run(struct corrector *corrector, const char *text, bool keeps_where, char **text_out)
+corrector_run(struct sql_tracer *tracer)
 {
     const uint64_t comparing = TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_BETWEEN) | TREE_BIT(TREE_IN) |
                                TREE_BIT(TREE_CASE) | TREE_BIT(TREE_CALL) | TREE_BIT(TREE_USING) |
                                TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_QUERY);
-    kiln_sql *sql = corrector->sql;
-    char *chosen = NULL, *next; /* the text after the corrections for widened columns */
+    const struct sql_node *root = tracer->sources.tree->root;
+    struct corrector corrector = {.sql = tracer->sources.sql, .tracer = tracer};
     kiln_status rc;
 
-    SQL_TRY(sql->db != NULL ? sql_read(sql) : KILN_OK);
-    SQL_TRY(tracer_begin(sql, text, &corrector->tracer));
-    do {
-        SQL_TRY(sql_using_correct(&corrector->tracer, &next));
-        SQL_TRY(tracer_restart(corrector, next, &chosen));
-    } while (next != NULL);
-    SQL_TRY(sql_widened_correct(&corrector->tracer, keeps_where, &next));
-    SQL_TRY(tracer_restart(corrector, next, &chosen));
-    const struct sql_tree *tree = corrector->tracer.sources.tree;
-
-    SQL_EACH_INNER_FIRST (at, tree->root, comparing)
-        SQL_TRY(at->kind == TREE_QUERY ? compound_correct(corrector, at)
-                                       : node_correct(corrector, at));
-    rc = sorts_correct(corrector, tree->root);
+    SQL_EACH_INNER_FIRST (at, root, comparing)
+        SQL_TRY(at->kind == TREE_QUERY ? compound_correct(&corrector, at)
+                                       : node_correct(&corrector, at));
+    rc = sorts_correct(&corrector, root);
 out:
-    rc = sql_edits_finish(sql, &corrector->edits, corrector->tracer.sources.tree, rc, text_out);
-    sql_tracer_end(&corrector->tracer);
-    if (rc == KILN_OK && *text_out == NULL)
-        *text_out = chosen;
-    else
-        sqlite3_free(chosen);
-    return rc;
+    return sql_tracer_edit(tracer, &corrector.edits, rc);
 }
 
 kiln_status
-sql_comparisons_correct_with(kiln_sql *sql, const char *text, bool keeps_where, char **text_out)
+sql_comparisons_correct(struct sql_tracer *tracer, bool keeps_where)
 {
+    kiln_sql *sql = tracer->sources.sql;
     const bool did_add = sql->may_add_types;
+    kiln_status rc;
 
-    sql->may_add_types |= sql_token_defines(sql_token_at(text)); /* a trigger may read a view */
-    const kiln_status rc =
-        corrector_run(&(struct corrector){.sql = sql}, text, keeps_where, text_out);
-
+    if (!tracer->sources.tree->is_whole)
+        return sql_fail(sql, KILN_UNSUPPORTED,
+                        "cannot convert the comparisons of this statement, because kiln does not "
+                        "know all of its syntax");
+    sql->may_add_types |= sql_tree_defines(tracer->sources.tree); /* a trigger may read a view */
+    SQL_TRY(sql->db != NULL ? sql_read(sql) : KILN_OK);
+    SQL_TRY(sql_using_correct(tracer));
+    SQL_TRY(sql_widened_correct(tracer, keeps_where));
+    rc = corrector_run(tracer);
+out:
     sql->may_add_types = did_add;
     return rc;
 }
 
 kiln_status
-sql_comparisons_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_comparisons_correct_text(kiln_sql *sql, const char *text, bool keeps_where, char **text_out)
 {
-    return sql_comparisons_correct_with(sql, text, false, text_out);
+    struct sql_tracer tracer = {0};
+    kiln_status rc;
+
+    SQL_TRY(sql_tracer_begin(sql, text, &tracer));
+    rc = sql_comparisons_correct(&tracer, keeps_where);
+out:
+    return sql_tracer_finish(&tracer, rc, text_out);
 }

@@ -24,7 +24,7 @@
 #include "sql/read/sql_seek.h"
 #include "sql/resolve/sql_functions.h"
 
-enum { TESTED_COLUMNS_MAX = 63, BOUNDED_ROWS_MAX = 1 << 20 };
+enum { TESTED_COLUMNS_MAX = 63, BOUNDED_ROWS_MAX = 1 << 20, HOLE_BYTES = 16 };
 
 /* A star's columns count as aliases, so those of another table may hide the leader's. */
 static bool
@@ -80,7 +80,7 @@ null_test_add(const struct sql_source *leader, const struct sql_column *column,
 {
     struct sql_table *table = leader->table;
     const struct sql_token name = sql_source_name(leader->node);
-    const char *direction = (key->op & TREE_DESCENDING) != 0 ? " DESC " : " ";
+    const char *direction = (key->op & TREE_DESCENDING) != 0 ? " DESC" : "";
     const ptrdiff_t number = column - table->columns;
 
     if (number >= TESTED_COLUMNS_MAX ||
@@ -88,11 +88,10 @@ null_test_add(const struct sql_source *leader, const struct sql_column *column,
         sql_column_is_json(column) || table->imposed || (table->inferred && !table->is_listed))
         return;
     if ((table->null_tests >> number & 1) != 0) {
-        sql_edit_replace(edits, (struct sql_span){key->span.text, key->span.text},
-                         sqlite3_mprintf(" %.*s.\"" SQL_NULL_TEST_PREFIX "%w\"%s, ", (int)name.size,
-                                         name.text, column->name, direction));
-        sql_edit_replace(edits, (struct sql_span){key->first->span.end, key->span.end},
-                         sqlite3_mprintf("%s", direction));
+        sql_edit_replace(edits, key,
+                         sqlite3_mprintf("%.*s.\"" SQL_NULL_TEST_PREFIX "%w\"%s, @%u%s",
+                                         (int)name.size, name.text, column->name, direction,
+                                         sql_hole(edits, key->first), direction));
     } else if (table->sql->depth == 0) {
         table->null_tests_next |= UINT64_C(1) << number;
         sql_table_outdate(table);
@@ -154,8 +153,7 @@ joins_fix(const struct sql_sources *sources, const struct sql_node *from, struct
         return false;
     for (const struct sql_node *at = from->first; at->next != NULL; at = at->next)
         if (at->next->kind == TREE_SOURCE && at->next->op == 0)
-            sql_edit_replace(edits, (struct sql_span){at->span.end, at->next->span.text},
-                             sqlite3_mprintf(" CROSS JOIN "));
+            sql_edit_join(edits, at->next, "CROSS JOIN");
     return true;
 }
 
@@ -233,14 +231,12 @@ can_copy(const struct sql_sources *sources, const struct sql_node *clause)
     return !sql_node_has(clause, TREE_QUERY);
 }
 
-/* The copy names the parameters of the LIMIT early, so none may come between. */
 static bool
 can_bound(const struct sql_sources *sources, const struct sql_node *select)
 {
     const struct sql_node *query = select->parent, *where = sql_node_child(select, TREE_WHERE);
 
-    if (select->last->kind > TREE_WHERE || sql_node_has(query, TREE_WINDOW) ||
-        sql_node_has(sql_node_child(query, TREE_ORDER), TREE_PARAMETER))
+    if (select->last->kind > TREE_WHERE || sql_node_has(query, TREE_WINDOW))
         return false;
     SQL_EACH_CHILD (count, sql_node_child(query, TREE_LIMIT))
         if (count->kind != TREE_NUMBER && count->kind != TREE_PARAMETER)
@@ -253,45 +249,40 @@ can_bound(const struct sql_sources *sources, const struct sql_node *select)
 }
 
 /* The number of rows up to the end of the page.  An unusual LIMIT or OFFSET gives 0: no bound. */
-static char *
-rows_text(const struct sql_node *limit)
+static void
+rows_write(const struct sql_node *limit, struct sql_edits *edits, sqlite3_str *text)
 {
-    char *first = sql_copy_numbered(limit->first), *text = NULL;
-    char *second = limit->count > 1 ? sql_copy_numbered(limit->last) : sqlite3_mprintf("0");
+    char first[HOLE_BYTES], second[HOLE_BYTES] = "0";
 
-    if (first != NULL && second != NULL)
-        text = sqlite3_mprintf("CASE WHEN %s BETWEEN 0 AND %d AND %s BETWEEN 0 AND %d AND "
-                               "typeof(%s + %s) = 'integer' THEN %s + %s ELSE 0 END",
-                               first, BOUNDED_ROWS_MAX, second, BOUNDED_ROWS_MAX, first, second,
-                               first, second);
-    sqlite3_free(first);
-    sqlite3_free(second);
-    return text;
+    sqlite3_snprintf(sizeof(first), first, "@%u", sql_hole(edits, limit->first));
+    if (limit->count > 1)
+        sqlite3_snprintf(sizeof(second), second, "@%u", sql_hole(edits, limit->last));
+    sqlite3_str_appendf(text,
+                        "CASE WHEN %s BETWEEN 0 AND %d AND %s BETWEEN 0 AND %d AND "
+                        "typeof(%s + %s) = 'integer' THEN %s + %s ELSE 0 END",
+                        first, BOUNDED_ROWS_MAX, second, BOUNDED_ROWS_MAX, first, second, first,
+                        second);
 }
 
 static char *
-bound_text(kiln_sql *sql, const struct sql_node *select)
+bound_write(kiln_sql *sql, const struct sql_node *select, struct sql_edits *edits)
 {
     const struct sql_node *key = sql_node_child(select->parent, TREE_ORDER)->first;
     const struct sql_node *where = sql_node_child(select, TREE_WHERE);
-    const struct sql_span column = key_value(select, key)->span;
+    const struct sql_span column = key_value(select, key)->span, direction = sql_node_tail(key);
     const bool descends = (key->op & TREE_DESCENDING) != 0;
-    char *parts[] = {sql_seek_call(sql, 0, !descends, column),
-                     sql_copy_numbered(sql_node_child(select, TREE_FROM)),
-                     where != NULL ? sql_copy_numbered(where->first) : sqlite3_mprintf("1"),
-                     rows_text(sql_node_child(select->parent, TREE_LIMIT))};
-    char *text = NULL;
+    sqlite3_str *text = sqlite3_str_new(NULL);
 
-    if (parts[0] != NULL && parts[1] != NULL && parts[2] != NULL && parts[3] != NULL)
-        text = sqlite3_mprintf(
-            "%s %s(SELECT kiln$k FROM (SELECT %.*s kiln$k FROM %s WHERE %s ORDER BY 1 %.*s LIMIT %s)"
-            " ORDER BY kiln$k IS NULL DESC, kiln$k %s LIMIT 1)) ",
-            where != NULL ? ") AND" : " WHERE", parts[0], SQL_SPAN(column), parts[1], parts[2],
-            (int)(key->span.end - key->first->span.end), key->first->span.end, parts[3],
-            descends ? "" : "DESC");
-    for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++)
-        sqlite3_free(parts[i]);
-    return text;
+    sql_seek_call_write(sql, 0, !descends, column, text);
+    sqlite3_str_appendf(text, "(SELECT kiln$k FROM (SELECT %.*s kiln$k FROM ", SQL_SPAN(column));
+    sql_from_write(edits, sql_node_child(select, TREE_FROM), text);
+    if (where != NULL)
+        sqlite3_str_appendf(text, " WHERE @%u", sql_hole(edits, where->first));
+    sqlite3_str_appendf(text, " ORDER BY 1 %.*s LIMIT ", SQL_SPAN(direction));
+    rows_write(sql_node_child(select->parent, TREE_LIMIT), edits, text);
+    sqlite3_str_appendf(text, ") ORDER BY kiln$k IS NULL DESC, kiln$k %s LIMIT 1))",
+                        descends ? "" : "DESC");
+    return sqlite3_str_finish(text);
 }
 
 static void
@@ -302,42 +293,26 @@ bound_add(const struct sql_sources *sources, const struct sql_node *select, stru
     if (column == NULL)
         return;
     const struct sql_node *from = sql_node_child(select, TREE_FROM);
-    const struct sql_node *where = sql_node_child(select, TREE_WHERE);
     const struct sql_source *leader = &sources->items[from->first->number];
 
     if (has_all_keys(sources, select, leader) || !sql_seek_takes(leader, column) ||
         !can_bound(sources, select) || !joins_fix(sources, from, edits))
         return;
-    if (where != NULL)
-        sql_edit_enclose(edits, where->first->span, sqlite3_mprintf(" ("),
-                         bound_text(sources->sql, select));
-    else
-        sql_edit_append(edits, from->span.end, bound_text(sources->sql, select));
-    SQL_EACH_CHILD (count, sql_node_child(select->parent, TREE_LIMIT))
-        sql_edit_replace(edits, count->span, sql_copy_numbered(count));
+    sql_edit_require(edits, select, bound_write(sources->sql, select, edits));
 }
 
 /* A statement that writes might change the rows after it has computed a bound. */
 kiln_status
-sql_first_rows_bound(kiln_sql *sql, const char *text, char **text_out)
+sql_first_rows_bound(struct sql_tracer *tracer)
 {
-    struct sql_tree *tree = sql->remote == NULL ? sql_tree_try(sql, text) : NULL;
-    const bool may_apply = tree != NULL && sql_tree_only_reads(tree) &&
-                           sql_node_has(tree->root, TREE_ORDER) &&
-                           sql_node_has(tree->root, TREE_LIMIT);
-    struct sql_sources sources;
+    const struct sql_sources *sources = &tracer->sources;
+    const struct sql_tree *tree = sources->tree;
     struct sql_edits edits = {0};
-    kiln_status rc;
 
-    sql_tree_release(tree);
-    *text_out = NULL;
-    if (!may_apply)
+    if (sources->sql->remote != NULL || !tree->is_whole || !sql_tree_only_reads(tree))
         return KILN_OK;
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    SQL_EACH_NODE (select, sources.tree->root, TREE_BIT(TREE_SELECT))
-        bound_add(&sources, select, &edits);
-out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
-    return rc;
+    SQL_EACH_NODE (limit, tree->root, TREE_BIT(TREE_LIMIT))
+        if (sql_query_select(limit->parent) != NULL)
+            bound_add(sources, sql_query_select(limit->parent), &edits);
+    return sql_tracer_edit(tracer, &edits, KILN_OK);
 }

@@ -3,11 +3,10 @@
 #ifndef SQL_FIRST_ROWS_H
 #define SQL_FIRST_ROWS_H
 
-#include "sql/resolve/sql_sources.h"
-#include "sql/syntax/sql_edits.h"
+#include "sql/resolve/sql_origin.h"
 
-/* Gives each query that needs it a bound.  *text_out is NULL if nothing changes. */
-kiln_status sql_first_rows_bound(kiln_sql *sql, const char *text, char **text_out);
+/* Gives each query that needs it a bound. */
+kiln_status sql_first_rows_bound(struct sql_tracer *tracer);
 /* Adds the other edits for one SELECT.  They change no result. */
 void sql_first_rows_tune(const struct sql_sources *sources, const struct sql_node *select,
                          struct sql_edits *edits);

@@ -3,30 +3,35 @@
 #include "sql/rewrite/sql_flatten.h"
 
 #include "sql/read/sql_index_use.h"
-#include "sql/resolve/sql_sources.h"
 #include "sql/rewrite/sql_merge.h"
 #include "sql/rewrite/sql_quotes.h"
+#include "sql/rewrite/sql_rewrite.h"
 #include "sql/sql_schema_internal.h"
-#include "sql/syntax/sql_edits.h"
 
-enum { ROUNDS_MAX = 12 }; /* each parses the text again */
+enum { ROUNDS_MAX = 12 };  /* each may add a level of parentheses, which SQLite limits */
+enum { NODES_MAX = 8192 }; /* a larger tree keeps its views */
+
+/* ---- views ----------------------------------------------------------------------------------- */
+
+kiln_status
+sql_view_begin(kiln_sql *sql, const struct sql_object *view, struct sql_tracer *tracer)
+{
+    kiln_status rc;
+
+    SQL_TRY(sql_tracer_begin(sql, view->text, tracer));
+    SQL_TRY(sql_quotes_correct(tracer, view));
+    rc = sql_index_view_correct(tracer);
+out:
+    return rc;
+}
 
 kiln_status
 sql_view_text(kiln_sql *sql, const struct sql_object *view, char **text_out)
 {
-    char *requoted = NULL;
-    kiln_status rc;
+    struct sql_tracer tracer = {0};
+    const kiln_status rc = sql_tracer_finish(&tracer, sql_view_begin(sql, view, &tracer), text_out);
 
-    *text_out = NULL;
-    SQL_TRY(sql_quotes_correct(sql, view, &requoted));
-    const char *text = requoted != NULL ? requoted : view->text;
-
-    SQL_TRY(sql_index_view_correct(sql, text, text_out));
-    if (*text_out == NULL)
-        rc = sql_copy(sql, text, text_out);
-out:
-    sqlite3_free(requoted);
-    return rc;
+    return rc == KILN_OK && *text_out == NULL ? sql_copy(sql, view->text, text_out) : rc;
 }
 
 /* The stored view that a source in a FROM names; NULL: it is anything else. */
@@ -56,62 +61,53 @@ hides_table(const struct sql_tree *tree, const char *view)
 
 static kiln_status
 view_expand(kiln_sql *sql, const struct sql_source *source, const struct sql_object *view,
-            struct sql_edits *edits)
+            struct sql_edits *edits, size_t *node_count_inout)
 {
     const struct sql_token alias = sql_source_name(source->node);
-    char *copy = NULL, *query;
-    const kiln_status rc = sql_view_text(sql, view, &copy);
-    struct sql_tree *tree = rc == KILN_OK ? sql_tree_try(NULL, copy) : NULL;
-
-    if (tree != NULL && tree->root->first->last->kind == TREE_QUERY) {
-        const struct sql_span body = tree->root->first->last->span;
-        const struct sql_node *names = sql_node_child(tree->root->first, TREE_NAMES);
-
-        if (names == NULL)
-            query = sqlite3_mprintf("%.*s", SQL_SPAN(body));
-        else
-            query = sqlite3_mprintf("WITH \"kiln$%w\"%.*s AS (%.*s) SELECT * FROM \"kiln$%w\"",
-                                    view->name, SQL_SPAN(names->span), SQL_SPAN(body), view->name);
-        sql_edit_replace(edits, source->node->span,
-                         query != NULL
-                             ? sqlite3_mprintf(" (%z) AS %.*s ", query, (int)alias.size, alias.text)
-                             : NULL);
-    }
-    sql_tree_release(tree);
-    sqlite3_free(copy);
-    return rc;
-}
-
-static kiln_status
-views_expand(kiln_sql *sql, const char *text, char **text_out)
-{
-    struct sql_sources sources;
-    struct sql_edits edits = {0};
+    struct sql_tracer tracer = {0};
     kiln_status rc;
 
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    for (const struct sql_source *at = sources.items; at != SQL_ITEMS_END(&sources); at++) {
-        const struct sql_object *view = view_of(sql, at);
+    SQL_TRY(sql_view_begin(sql, view, &tracer));
+    SQL_TRY(sql_names_correct(&tracer));
+    struct sql_tree *tree = tracer.sources.tree;
+    const struct sql_node *query = sql_node_child(tree->root->first, TREE_QUERY);
+    const struct sql_node *names = sql_node_child(tree->root->first, TREE_NAMES);
 
-        if (view != NULL && !hides_table(sources.tree, view->text))
-            SQL_TRY(view_expand(sql, at, view, &edits));
-    }
+    *node_count_inout += tree->node_count;
+    if (!tree->is_whole || query == NULL || *node_count_inout > NODES_MAX)
+        goto out;
+    const uint32_t body = sql_hole_from(edits, tree, query);
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    if (names == NULL)
+        sqlite3_str_appendf(text, "@%u", body);
+    else
+        sqlite3_str_appendf(text, "(WITH \"kiln$%w\"%.*s AS @%u SELECT * FROM \"kiln$%w\")",
+                            view->name, SQL_SPAN(names->span), body, view->name);
+    sqlite3_str_appendf(text, " AS %.*s", (int)alias.size, alias.text);
+    sql_edit_replace(edits, source->node, sqlite3_str_finish(text));
 out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
+    sql_tracer_end(&tracer);
     return rc;
 }
 
-/* A merge moves the parameters.  *text_out is NULL if there are none. */
 static kiln_status
-parameters_number(kiln_sql *sql, const struct sql_tree *tree, char **text_out)
+views_expand(const struct sql_sources *sources, struct sql_edits *edits)
 {
-    struct sql_edits edits = {0};
+    size_t node_count = sources->tree->node_count;
+    kiln_status rc = KILN_OK;
 
-    SQL_EACH_NODE (at, tree->root, TREE_BIT(TREE_PARAMETER))
-        sql_edit_replace(&edits, at->span, sqlite3_mprintf("?%u ", at->number));
-    return sql_edits_finish(sql, &edits, tree, KILN_OK, text_out);
+    for (uint32_t i = 0; i < sources->count && node_count <= NODES_MAX; i++) {
+        const struct sql_object *view = view_of(sources->sql, &sources->items[i]);
+
+        if (view != NULL && !hides_table(sources->tree, view->text))
+            SQL_TRY(view_expand(sources->sql, &sources->items[i], view, edits, &node_count));
+    }
+out:
+    return rc;
 }
+
+/* ---- rounds ---------------------------------------------------------------------------------- */
 
 /* The subquery of a statement that is only SELECT * FROM (...); NULL: it is more. */
 static const struct sql_node *
@@ -134,20 +130,6 @@ wrapped_find(const struct sql_tree *tree)
     return sql_query_select(wrapped) != NULL ? wrapped : NULL; /* a compound one has affinities */
 }
 
-static kiln_status
-wrapper_remove(kiln_sql *sql, const char *text, char **text_out)
-{
-    struct sql_tree *tree = sql_tree_try(sql, text);
-    const struct sql_node *query = tree != NULL ? wrapped_find(tree) : NULL;
-
-    *text_out = NULL;
-    if (query != NULL)
-        *text_out = sqlite3_mprintf("%.*s", (int)(query->last->span.end - query->first->span.text),
-                                    query->first->span.text);
-    sql_tree_release(tree);
-    return KILN_OK;
-}
-
 static bool
 has_reader(const struct sql_sources *sources, const struct sql_node *with)
 {
@@ -158,76 +140,65 @@ has_reader(const struct sql_sources *sources, const struct sql_node *with)
 }
 
 /* Removes the first WITH whose tables have all been merged. */
-static kiln_status
-with_remove(kiln_sql *sql, const char *text, char **text_out)
+static void
+with_remove(const struct sql_sources *sources, struct sql_edits *edits)
 {
-    struct sql_sources sources;
-    struct sql_edits edits = {0};
-    kiln_status rc;
-
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    SQL_EACH_NODE (with, sources.tree->root, TREE_BIT(TREE_WITH))
-        if (edits.count == 0 && !has_reader(&sources, with))
-            sql_edit_replace(&edits, with->span, sqlite3_mprintf(" "));
-out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
-    return rc;
+    SQL_EACH_NODE (with, sources->tree->root, TREE_BIT(TREE_WITH))
+        if (edits->count == 0 && !has_reader(sources, with))
+            sql_edit_remove(edits, with);
 }
 
 static bool
-may_apply(kiln_sql *sql, const struct sql_tree *tree)
+may_apply(const struct sql_sources *sources)
 {
-    /* A temporary or attached table may hide one that a view names. */
-    if (sql_has_native_names(sql) || sql->has_partial_tables || !sql_tree_only_reads(tree))
+    kiln_sql *sql = sources->sql;
+
+    if (sql->db == NULL || sql->remote != NULL || sql->has_partial_tables)
         return false;
-    SQL_EACH_NODE (source, tree->root, TREE_BIT(TREE_SOURCE))
-        if (source->name.size == 0 || sql_table_of_token(sql, source->name) == NULL)
+    if (!sources->tree->is_whole || !sql_tree_only_reads(sources->tree))
+        return false;
+    if (sql_has_native_names(
+            sql)) /* a temporary or attached table may hide one that a view names */
+        return false;
+    for (const struct sql_source *at = sources->items; at != SQL_ITEMS_END(sources); at++)
+        if (at->table == NULL)
             return true;
     return false;
 }
 
-/* *text_out is NULL if the text is flat. */
+/* It records no edits if the query is flat. */
 static kiln_status
-round_run(kiln_sql *sql, const char *text, uint32_t round, char **text_out)
+round_run(struct sql_tracer *tracer, uint32_t round, struct sql_edits *edits)
 {
-    kiln_status rc = wrapper_remove(sql, text, text_out);
+    const struct sql_tree *tree = tracer->sources.tree;
+    const struct sql_node *wrapped = wrapped_find(tree);
+    kiln_status rc = KILN_OK;
 
-    if (rc == KILN_OK && *text_out == NULL)
-        rc = views_expand(sql, text, text_out);
-    if (rc == KILN_OK && *text_out == NULL)
-        rc = sql_subquery_merge(sql, text, round, text_out);
-    if (rc == KILN_OK && *text_out == NULL && round > 0)
-        rc = with_remove(sql, text, text_out);
+    if (wrapped != NULL)
+        sql_edit_replace(edits, tree->root->first,
+                         sqlite3_mprintf("@%u", sql_hole(edits, wrapped)));
+    if (edits->count == 0)
+        SQL_TRY(views_expand(&tracer->sources, edits));
+    if (edits->count == 0)
+        SQL_TRY(sql_subquery_merge(tracer, round, edits));
+    if (edits->count == 0 && round > 0)
+        with_remove(&tracer->sources, edits);
+out:
     return rc;
 }
 
-char *
-sql_flatten(kiln_sql *sql, const char *text)
+kiln_status
+sql_flatten(struct sql_tracer *tracer)
 {
-    const bool is_local = sql->owns_sqlite && sql->db != NULL && sql->remote == NULL;
-    struct sql_tree *tree = is_local ? sql_tree_try(sql, text) : NULL;
-    char *numbered = NULL, *flat = NULL, *next = NULL;
+    bool changes = may_apply(&tracer->sources);
     kiln_status rc = KILN_OK;
 
-    if (tree == NULL || !may_apply(sql, tree))
-        goto out;
-    SQL_TRY(parameters_number(sql, tree, &numbered));
-    text = numbered != NULL ? numbered : text;
-    for (uint32_t round = 0; round < ROUNDS_MAX && strlen(text) < SQL_TUNED_BYTES_MAX; round++) {
-        SQL_TRY(round_run(sql, text, round, &next));
-        if (next == NULL)
-            break;
-        sqlite3_free(flat);
-        text = flat = next;
+    for (uint32_t round = 0; round < ROUNDS_MAX && changes && rc == KILN_OK; round++) {
+        struct sql_edits edits = {0};
+
+        rc = round_run(tracer, round, &edits);
+        changes = edits.count > 0;
+        rc = sql_tracer_edit(tracer, &edits, rc);
     }
-out:
-    sql_tree_release(tree);
-    sqlite3_free(numbered);
-    if (rc == KILN_OK)
-        return flat;
-    sqlite3_free(flat);
-    sql->status = KILN_OK;
-    sql->reported = false;
-    return NULL;
+    return rc;
 }

@@ -2,7 +2,7 @@
 /*
  * sql/rewrite/sql_flatten.h -- replaces the views and simple subqueries of a query with their tables.
  *
- * SQLite does that too, but only after kiln's corrections have read the text.  Those know only
+ * SQLite does that too, but only after kiln's corrections have read the tree.  Those know only
  * tables, so a query would be planned well in one spelling and badly in another:
  *
  *     CREATE VIEW open AS SELECT id, due AS day FROM jobs WHERE done = 0
@@ -17,13 +17,12 @@
 #ifndef SQL_FLATTEN_H
 #define SQL_FLATTEN_H
 
-#include "sql/syntax/sql_tree.h"
+#include "sql/resolve/sql_origin.h"
 
-/*
- * A query with the same rows, from sqlite3_malloc.  NULL if nothing changes, and after any error.
- * SQLite must have compiled the text, which shows that it is valid and loads its tables.
- * The results may have other names, and each parameter becomes ? with its number.
- */
-char *sql_flatten(kiln_sql *sql, const char *text);
+/* Begins a tracer with the tree of sql_view_text.  Call sql_tracer_end in any case. */
+kiln_status sql_view_begin(kiln_sql *sql, const struct sql_object *view, struct sql_tracer *tracer);
+/* SQLite must have compiled the statement, which shows that it is valid and loads its tables.
+ * The rows stay the same, but the results may get other names. */
+kiln_status sql_flatten(struct sql_tracer *tracer);
 
 #endif

@@ -2,9 +2,6 @@
 /* sql/rewrite/sql_joins.c -- see sql/rewrite/sql_joins.h. */
 #include "sql/rewrite/sql_joins.h"
 
-#include "sql/resolve/sql_sources.h"
-#include "sql/syntax/sql_edits.h"
-
 enum { JOINED_MAX = 64 }; /* as in SQLite */
 enum { FEW_ROWS = 1000 };
 
@@ -51,18 +48,18 @@ needs_source(const struct sql_sources *sources, const struct sql_node *clause,
 static void
 from_reduce(const struct sql_sources *sources, const struct sql_node *from, struct sql_edits *edits)
 {
-    const struct sql_node *query = from->parent->parent, *before[JOINED_MAX], *clauses[JOINED_MAX];
+    const struct sql_node *query = from->parent->parent, *joined[JOINED_MAX], *clauses[JOINED_MAX];
     const bool by_index =
         sql_node_child(query, TREE_ORDER) != NULL && sql_node_child(query, TREE_LIMIT) != NULL;
     uint32_t count = 0, clause_count = 0;
 
     if ((clauses[0] = sql_node_child(from->parent, TREE_WHERE)) != NULL)
         clause_count++;
-    for (const struct sql_node *at = from->first; at->next != NULL; at = at->next)
-        if (at->next->kind == TREE_SOURCE && count < JOINED_MAX - 1)
-            before[count++] = at;
+    for (const struct sql_node *at = from->first->next; at != NULL; at = at->next)
+        if (at->kind == TREE_SOURCE && count < JOINED_MAX - 1)
+            joined[count++] = at;
     while (count-- > 0) {
-        const struct sql_node *node = before[count]->next;
+        const struct sql_node *node = joined[count];
         bool is_inner = node->op == 0;
 
         if (node->next == NULL || node->next->kind != TREE_ON)
@@ -70,8 +67,7 @@ from_reduce(const struct sql_sources *sources, const struct sql_node *from, stru
         for (uint32_t i = 0; i < clause_count && !is_inner && node->op == TREE_LEFT; i++)
             is_inner = needs_source(sources, clauses[i], &sources->items[node->number], by_index);
         if (is_inner && node->op != 0)
-            sql_edit_replace(edits, (struct sql_span){before[count]->span.end, node->span.text},
-                             sqlite3_mprintf(" JOIN "));
+            sql_edit_join(edits, node, "JOIN");
         if (is_inner)
             clauses[clause_count++] = node->next;
     }
@@ -143,42 +139,39 @@ in_replace(const struct sql_sources *sources, const struct sql_node *where,
     char *value = sqlite3_mprintf("%.*s.\"%w\"", (int)name.size, name.text, x->name), *text = NULL;
 
     if (rows != NULL && value != NULL)
-        text = sqlite3_mprintf(" (%s %s WHERE kiln$in.\"%w\" = %s)", in->negated ? "NOT" : "", rows,
+        text = sqlite3_mprintf("%s %s WHERE kiln$in.\"%w\" = %s)", in->negated ? "NOT" : "", rows,
                                c->name, value);
     if (text != NULL && in->negated)
         text = sqlite3_mprintf("%z AND NOT %s WHERE kiln$in.\"%w\" IS NULL) AND (%s IS NOT NULL OR "
                                "NOT %s))",
                                text, rows, c->name, value, rows);
-    sql_edit_replace(edits, in->span, text != NULL ? sqlite3_mprintf("%z) ", text) : NULL);
+    sql_edit_replace(edits, in, text);
     sqlite3_free(rows);
     sqlite3_free(value);
 }
 
 /* A statement that writes might see its own changes through a search, so it keeps its IN. */
 kiln_status
-sql_joins_tune(kiln_sql *sql, const char *text, char **text_out)
+sql_joins_tune(struct sql_tracer *tracer)
 {
-    struct sql_sources sources;
+    const struct sql_sources *sources = &tracer->sources;
+    const struct sql_tree *tree = sources->tree;
     struct sql_edits edits = {0};
-    kiln_status rc;
 
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    if (!sources.tree->is_whole || sql->remote != NULL || sources.count < 2 ||
-        (sources.tree->joins & TREE_RIGHT) != 0)
-        goto out;
-    SQL_EACH_NODE (select, sources.tree->root, TREE_BIT(TREE_SELECT)) {
+    if (!tree->is_whole || sources->sql->remote != NULL)
+        return KILN_OK;
+    if (sources->count < 2 || (tree->joins & TREE_RIGHT) != 0)
+        return KILN_OK;
+    SQL_EACH_NODE (select, tree->root, TREE_BIT(TREE_SELECT)) {
         const struct sql_node *from = sql_node_child(select, TREE_FROM), *at = NULL;
         const struct sql_node *where = sql_node_child(select, TREE_WHERE);
 
-        if (from != NULL && (sources.tree->joins & TREE_LEFT) != 0)
-            from_reduce(&sources, from, &edits);
-        while (where != NULL && sql_tree_only_reads(sources.tree) &&
+        if (from != NULL && (tree->joins & TREE_LEFT) != 0)
+            from_reduce(sources, from, &edits);
+        while (where != NULL && sql_tree_only_reads(tree) &&
                (at = sql_conjunct_next(where->first, at)) != NULL)
             if (at->kind == TREE_IN && at->last->kind == TREE_QUERY)
-                in_replace(&sources, where, at, &edits);
+                in_replace(sources, where, at, &edits);
     }
-out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, KILN_OK);
 }

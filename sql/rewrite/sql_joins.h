@@ -8,9 +8,9 @@
 #ifndef SQL_JOINS_H
 #define SQL_JOINS_H
 
-#include "sql/catalog/sql_catalog.h"
+#include "sql/resolve/sql_origin.h"
 
-/* It changes no result.  *text_out is NULL if nothing applies. */
-kiln_status sql_joins_tune(kiln_sql *sql, const char *text, char **text_out);
+/* It changes no result. */
+kiln_status sql_joins_tune(struct sql_tracer *tracer);
 
 #endif

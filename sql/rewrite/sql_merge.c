@@ -9,15 +9,13 @@
 #include "sql/rewrite/sql_merge.h"
 
 #include "sql/resolve/sql_functions.h"
-#include "sql/resolve/sql_origin.h"
-#include "sql/syntax/sql_edits.h"
 
 /* The parents of a query whose results are not compared as they are. */
 #define NAMING_KINDS                                                                               \
     (TREE_BIT(TREE_SCRIPT) | TREE_BIT(TREE_OTHER) | TREE_BIT(TREE_SOURCE) | TREE_BIT(TREE_COMMON))
 
 struct output {
-    char *name, *value; /* from sqlite3_malloc */
+    char *name, *value; /* from sqlite3_malloc; the value is a template */
     bool is_column;
 };
 
@@ -30,13 +28,8 @@ struct merge {
     struct output *outputs;
     uint32_t output_count;
     struct sql_edits edits;
+    kiln_status status; /* of tracing the uses */
 };
-
-static bool
-is_within(const struct sql_node *node, const struct sql_node *top)
-{
-    return node->span.text >= top->span.text && node->span.end <= top->span.end;
-}
 
 /* ---- which subqueries are simple ------------------------------------------------------------- */
 
@@ -115,7 +108,7 @@ fits_outer(const struct merge *merge)
     return node == node->parent->first || merge->inner->first->next->count == 1;
 }
 
-/* ---- the inner text, for the outer SELECT ---------------------------------------------------- */
+/* ---- the inner names, for the outer SELECT --------------------------------------------------- */
 
 /* A table keeps its name, which a plan shows, unless another source has it too. */
 static void
@@ -139,39 +132,39 @@ static void
 column_write(const struct merge *merge, const struct sql_source *table,
              const struct sql_column *column, sqlite3_str *text)
 {
-    sqlite3_str_appendchar(text, 1, ' ');
     alias_write(merge, table, text);
-    sqlite3_str_appendf(text, ".\"%w\" ", column->name);
+    sqlite3_str_appendf(text, ".\"%w\"", column->name);
 }
 
-/* A part of the inner SELECT, in which each column names its table.  NULL: no memory. */
-static char *
-inner_copy(const struct merge *merge, const struct sql_node *top, const char *before,
-           const char *after)
+/* Makes each column of the inner SELECT name its table, before any part of it is copied. */
+static void
+inner_qualify(struct merge *merge)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
-    const char *done = top->span.text;
     const struct sql_source *table;
 
-    sqlite3_str_appendall(text, before);
-    SQL_EACH_NODE (at, top, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_SOURCE)) {
-        sqlite3_str_append(text, done, (int)(at->span.text - done));
-        done = at->span.end;
+    SQL_EACH_NODE (at, merge->inner, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_SOURCE)) {
+        sqlite3_str *text = sqlite3_str_new(NULL);
+
         if (at->kind == TREE_COLUMN) {
             const struct sql_column *column = sql_sources_resolve(merge->sources, at, &table);
 
             column_write(merge, table, column, text);
-            continue;
+        } else {
+            table = &merge->sources->items[at->number];
+            sqlite3_str_appendf(text, "%s\"%w\" AS ",
+                                sql_tree_has_common(merge->sources->tree, at->name) ? "main." : "",
+                                table->table->name);
+            alias_write(merge, table, text);
         }
-        table = &merge->sources->items[at->number];
-        sqlite3_str_appendf(text, " %s\"%w\" AS ",
-                            sql_tree_has_common(merge->sources->tree, at->name) ? "main." : "",
-                            table->table->name);
-        alias_write(merge, table, text);
-        sqlite3_str_appendchar(text, 1, ' ');
+        sql_edit_replace(&merge->edits, at, sqlite3_str_finish(text));
     }
-    sqlite3_str_appendf(text, "%.*s%s", (int)(top->span.end - done), done, after);
-    return sqlite3_str_finish(text);
+}
+
+/* `format` has one %u. */
+static char *
+hole_write(struct merge *merge, const char *format, const struct sql_node *node)
+{
+    return sqlite3_mprintf(format, sql_hole(&merge->edits, node));
 }
 
 /* ---- outputs --------------------------------------------------------------------------------- */
@@ -247,12 +240,12 @@ result_output_add(struct merge *merge, const struct sql_node *result)
     if (result->name.size > 0 || is_column)
         (void)sql_token_name(result->name.size > 0 ? result->name : value->name, name);
     if (is_column)
-        return output_add(merge, name, inner_copy(merge, value, "", ""), true);
+        return output_add(merge, name, hole_write(merge, "@%u", value), true);
     /* A LEFT JOIN must make it null, and in an ORDER BY a constant would mean a result. */
     if (merge->source->node->op == TREE_LEFT || !sql_node_has(value, TREE_COLUMN))
         return false;
     return !sql_node_has(value, TREE_COLLATE) &&
-           output_add(merge, name, inner_copy(merge, value, " (", ") "), false);
+           output_add(merge, name, hole_write(merge, "(@%u)", value), false);
 }
 
 /* ---- their uses ------------------------------------------------------------------------------ */
@@ -355,7 +348,7 @@ is_captured(const struct merge *merge, const struct sql_node *use, const struct 
 static bool
 may_mean_star(const struct merge *merge, const struct sql_node *use)
 {
-    if (use->qualifier.size > 0 || is_within(use, merge->outer))
+    if (use->qualifier.size > 0 || sql_node_is_within(use, merge->outer))
         return false;
     SQL_EACH_CHILD (result, merge->outer->first)
         if (result->first->kind == TREE_STAR)
@@ -408,7 +401,8 @@ use_replace(struct merge *merge, const struct sql_node *use)
 
     if (is_alias_key(use))
         return true;
-    if (!sql_token_name(use->name, name) || sql_origin_find(merge->tracer, use, &origin) != KILN_OK)
+    merge->status = sql_origin_find(merge->tracer, use, &origin);
+    if (merge->status != KILN_OK || !sql_token_name(use->name, name))
         return false;
     if (origin.source != merge->source)
         return !is_captured(merge, use, origin.source, name);
@@ -419,12 +413,12 @@ use_replace(struct merge *merge, const struct sql_node *use)
         return false;
     if (!output->is_column && !takes_expression(use))
         return false;
-    sql_edit_replace(&merge->edits, use->span, sqlite3_mprintf("%s", output->value));
+    sql_edit_replace(&merge->edits, use, sqlite3_mprintf("%s", output->value));
     while (result->kind == TREE_PARENS || result->kind == TREE_COLLATE)
         result = result->parent;
     if (result->kind != TREE_RESULT || result->name.size > 0)
         return output->is_column || alias_takes_expression(result);
-    sql_edit_append(&merge->edits, result->span.end, sqlite3_mprintf(" AS \"%w\" ", name));
+    sql_edit_alias(&merge->edits, result, sqlite3_mprintf("\"%w\"", name));
     return !alias_is_used(result->parent->parent, use->name); /* the new one could hide it */
 }
 
@@ -454,7 +448,7 @@ star_replace(struct merge *merge, const struct sql_node *star)
             comma = ", ";
         }
     }
-    sql_edit_replace(&merge->edits, star->span, sqlite3_str_finish(text));
+    sql_edit_replace(&merge->edits, star->parent, sqlite3_str_finish(text));
     return fits;
 }
 
@@ -462,7 +456,7 @@ static bool
 uses_replace(struct merge *merge)
 {
     SQL_EACH_NODE (use, merge->sources->tree->root, TREE_BIT(TREE_COLUMN))
-        if (!is_within(use, merge->source->query) && !use_replace(merge, use))
+        if (!sql_node_is_within(use, merge->source->query) && !use_replace(merge, use))
             return false;
     SQL_EACH_CHILD (result, merge->outer->first) {
         const struct sql_node *star = result->first;
@@ -480,26 +474,30 @@ uses_replace(struct merge *merge)
 static void
 clauses_move(struct merge *merge)
 {
-    const struct sql_node *node = merge->source->node, *from = node->parent;
+    const struct sql_node *node = merge->source->node;
     const struct sql_node *where = sql_node_child(merge->inner, TREE_WHERE);
-    const struct sql_node *clause =
-        node->op == TREE_LEFT ? node->next : sql_node_child(merge->outer, TREE_WHERE);
+    sqlite3_str *tables = sqlite3_str_new(NULL);
 
-    sql_edit_replace(&merge->edits, node->span,
-                     inner_copy(merge, merge->inner->first->next, "", ""));
-    if (where == NULL)
-        return;
-    if (clause == NULL)
-        sql_edit_append(&merge->edits, from->span.end,
-                        inner_copy(merge, where->first, " WHERE ", " "));
-    else
-        sql_edit_enclose(&merge->edits, clause->first->span,
-                         inner_copy(merge, where->first, " (", ") AND ("), sqlite3_mprintf(") "));
+    if (where != NULL)
+        sql_edit_require(&merge->edits, node->op == TREE_LEFT ? node->next : merge->outer,
+                         hole_write(merge, "@%u", where->first));
+    sql_from_write(&merge->edits, merge->inner->first->next, tables);
+    sql_edit_replace(&merge->edits, node, sqlite3_str_finish(tables));
 }
 
+static bool
+outputs_add(struct merge *merge)
+{
+    SQL_EACH_CHILD (result, merge->inner->first)
+        if (!result_output_add(merge, result))
+            return false;
+    return true;
+}
+
+/* *edits_out stays empty if the subquery cannot be merged. */
 static kiln_status
 source_merge(struct sql_tracer *tracer, const struct sql_source *source, uint32_t round,
-             char **text_out)
+             struct sql_edits *edits_out)
 {
     struct merge merge = {.tracer = tracer,
                           .sources = &tracer->sources,
@@ -508,45 +506,35 @@ source_merge(struct sql_tracer *tracer, const struct sql_source *source, uint32_
                           .outer = source->scope,
                           .round = round,
                           .edits.names_columns = true};
-    bool fits = is_simple(&merge) && fits_outer(&merge);
 
-    for (const struct sql_node *at = fits ? merge.inner->first->first : NULL; at != NULL && fits;
-         at = at->next)
-        fits = result_output_add(&merge, at);
-    if (fits)
-        fits = uses_replace(&merge);
-    if (fits)
+    if (!is_simple(&merge) || !fits_outer(&merge))
+        return KILN_OK;
+    inner_qualify(&merge);
+    if (outputs_add(&merge) && uses_replace(&merge)) {
         clauses_move(&merge);
-    const kiln_status rc = sql_edits_finish(tracer->sources.sql, &merge.edits, tracer->sources.tree,
-                                            fits ? KILN_OK : KILN_NOTFOUND, text_out);
-
+        *edits_out = merge.edits;
+    } else {
+        sql_edits_free(&merge.edits);
+    }
     for (uint32_t i = 0; i < merge.output_count; i++) {
         sqlite3_free(merge.outputs[i].name);
         sqlite3_free(merge.outputs[i].value);
     }
     sqlite3_free(merge.outputs);
-    return fits ? rc : tracer->sources.sql->status;
+    return merge.status;
 }
 
 kiln_status
-sql_subquery_merge(kiln_sql *sql, const char *text, uint32_t round, char **text_out)
+sql_subquery_merge(struct sql_tracer *tracer, uint32_t round, struct sql_edits *edits)
 {
-    struct sql_tracer tracer = {0};
-    kiln_status rc;
+    const struct sql_sources *sources = &tracer->sources;
+    kiln_status rc = KILN_OK;
 
-    *text_out = NULL;
-    SQL_TRY(sql_tracer_begin(sql, text, &tracer));
-    const struct sql_tree *tree = tracer.sources.tree;
-
-    if (!tree->is_whole || (tree->joins & (TREE_RIGHT | TREE_NATURAL)) != 0)
-        goto out;
-    for (uint32_t i = 0; i < tracer.sources.count && *text_out == NULL; i++) {
-        const struct sql_source *source = &tracer.sources.items[i];
-
-        if (source->query != NULL && source->scope != NULL)
-            SQL_TRY(source_merge(&tracer, source, round, text_out));
-    }
+    if ((sources->tree->joins & (TREE_RIGHT | TREE_NATURAL)) != 0)
+        return rc;
+    for (uint32_t i = 0; i < sources->count && edits->count == 0; i++)
+        if (sources->items[i].query != NULL && sources->items[i].scope != NULL)
+            SQL_TRY(source_merge(tracer, &sources->items[i], round, edits));
 out:
-    sql_tracer_end(&tracer);
     return rc;
 }

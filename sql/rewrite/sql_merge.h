@@ -3,10 +3,10 @@
 #ifndef SQL_MERGE_H
 #define SQL_MERGE_H
 
-#include "sql/syntax/sql_tree.h"
+#include "sql/resolve/sql_origin.h"
 
-/* Merges the first one that allows it.  Parameters must have explicit numbers, and `round` must
- * differ between the calls for one statement.  *text_out is NULL if there is none. */
-kiln_status sql_subquery_merge(kiln_sql *sql, const char *text, uint32_t round, char **text_out);
+/* Gives `edits`, which must be empty, those for the first subquery that allows it.  `round` must
+ * differ between the calls for one statement. */
+kiln_status sql_subquery_merge(struct sql_tracer *tracer, uint32_t round, struct sql_edits *edits);
 
 #endif

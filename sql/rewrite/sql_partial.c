@@ -17,10 +17,8 @@
 
 #include <math.h>
 
-#include "sql/resolve/sql_sources.h"
 #include "sql/sql_read_internal.h"
 #include "sql/sql_schema_internal.h"
-#include "sql/syntax/sql_edits.h"
 
 enum { DEPTH_MAX = 32 };
 enum { IS_TRUE = 1000, IS_FALSE, NOT_IN, BETWEEN }; /* in addition to sql_condition.relation */
@@ -428,52 +426,46 @@ term_respell(const struct sql_sources *sources, const struct sql_node *node,
         return;
     sqlite3_str *text = sqlite3_str_new(NULL);
 
-    sqlite3_str_appendall(text, "(");
     if (tests_truth && !holds_only_numbers(column)) {
-        sqlite3_str_appendf(text, "%.*s AND %.*s <> %d", SQL_SPAN(node->span), SQL_SPAN(name),
-                            term->relation == IS_FALSE);
+        sqlite3_str_appendf(text, "@0 AND %.*s <> %d", SQL_SPAN(name), term->relation == IS_FALSE);
     } else if (tests_truth) {
         sqlite3_str_appendf(text, "%.*s %s 0", SQL_SPAN(name),
                             term->relation == IS_TRUE ? "<>" : "=");
     } else if (term->relation == NOT_IN) {
         for (const struct sql_node *at = term->operand; at != NULL; at = at->next)
-            sqlite3_str_appendf(text, "%.*s <> %.*s%s", SQL_SPAN(name), SQL_SPAN(at->span),
+            sqlite3_str_appendf(text, "%.*s <> @%u%s", SQL_SPAN(name), sql_hole(edits, at),
                                 at->next != NULL ? " AND " : "");
     } else {
         sqlite3_str_appendf(text, "%.*s %s ", SQL_SPAN(name),
                             comparisons[comparison_find(term->relation)].spelling);
         if (term->operand != NULL)
-            sqlite3_str_appendf(text, "%.*s", SQL_SPAN(term->operand->span));
+            sqlite3_str_appendf(text, "@%u", sql_hole(edits, term->operand));
     }
-    sqlite3_str_appendall(text, ")");
-    sql_edit_replace(edits, node->span, sqlite3_str_finish(text));
+    sql_edit_replace(edits, node, sqlite3_str_finish(text));
 }
 
 /* Of all definitions only a stored view is corrected, because it is installed again when its
  * corrections change.  Its compilation loads no table. */
 kiln_status
-sql_partial_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_partial_correct(struct sql_tracer *tracer)
 {
-    const bool is_view = strncmp(text, "CREATE VIEW ", strlen("CREATE VIEW ")) == 0;
+    const struct sql_sources *sources = &tracer->sources;
+    const struct sql_tree *tree = sources->tree;
+    const bool is_view = strncmp(tree->text, "CREATE VIEW ", strlen("CREATE VIEW ")) == 0;
     const uint64_t kinds =
         TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NOT) | TREE_BIT(TREE_COMPARE) | TREE_BIT(TREE_IN);
     struct sql_edits edits = {0};
-    struct sql_sources sources;
     struct term term;
-    kiln_status rc;
+    kiln_status rc = KILN_OK;
 
-    *text_out = NULL;
-    if (!sql_objects_have_partial_index(sql) || (!is_view && sql_token_defines(sql_token_at(text))))
-        return KILN_OK;
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    for (uint32_t i = 0; is_view && i < sources.count; i++)
-        if (sources.items[i].table != NULL)
-            SQL_TRY(sql_table_load(sources.items[i].table));
-    SQL_EACH_NODE (at, sources.tree->root, sources.tree->is_whole ? kinds : 0)
+    if (!sql_objects_have_partial_index(sources->sql) || (!is_view && sql_tree_defines(tree)))
+        return rc;
+    for (uint32_t i = 0; is_view && i < sources->count; i++)
+        if (sources->items[i].table != NULL)
+            SQL_TRY(sql_table_load(sources->items[i].table));
+    SQL_EACH_NODE (at, tree->root, tree->is_whole ? kinds : 0)
         if (sql_node_clause(at) != NULL && term_read(at, &term) && !term.offered)
-            term_respell(&sources, at, &term, &edits);
+            term_respell(sources, at, &term, &edits);
 out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, rc);
 }

@@ -3,7 +3,7 @@
 #ifndef BINDINGS_SQL_PARTIAL_H
 #define BINDINGS_SQL_PARTIAL_H
 
-#include "sql/catalog/sql_catalog.h"
+#include "sql/resolve/sql_origin.h"
 
 struct sql_partial {
     kiln_index_test tests[KILN_INDEX_TESTS_MAX];
@@ -17,7 +17,7 @@ struct sql_partial {
 kiln_status sql_partial_read(const struct sql_table *table, const char *text,
                              const kiln_index_options *index, struct sql_partial *partial_out);
 /* Respells conditions that a partial index may serve, so that SQLite offers them to the virtual
- * table.  The tables must be loaded.  *text_out is NULL if nothing changes. */
-kiln_status sql_partial_correct(kiln_sql *sql, const char *text, char **text_out);
+ * table.  The tables must be loaded. */
+kiln_status sql_partial_correct(struct sql_tracer *tracer);
 
 #endif

@@ -3,21 +3,19 @@
 #include "sql/rewrite/sql_quotes.h"
 
 #include "sql/catalog/sql_rows.h"
-#include "sql/resolve/sql_origin.h"
-#include "sql/syntax/sql_edits.h"
 
-/* Write a quoted token with other quotes.  The blanks keep it from merging with a neighbour. */
+/* Write a quoted token with other quotes. */
 static char *
 requoted(struct sql_token token, char quote)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
 
-    sqlite3_str_appendf(text, " %c", quote);
+    sqlite3_str_appendchar(text, 1, quote);
     for (size_t i = 1; i + 1 < token.size; i++) {
         sqlite3_str_appendchar(text, token.text[i] == quote ? 2 : 1, token.text[i]);
         i += token.text[i] == token.text[0];
     }
-    sqlite3_str_appendf(text, "%c ", quote);
+    sqlite3_str_appendchar(text, 1, quote);
     return sqlite3_str_finish(text);
 }
 
@@ -328,26 +326,27 @@ values_have_name(const struct sql_node *values)
 static void
 values_names_keep(struct sql_edits *edits, const struct sql_node *values)
 {
-    const struct sql_node *row = values->first;
-    const char *row_end = row->last->span.end;
+    const struct sql_node *first = values->first;
+    sqlite3_str *text = sqlite3_str_new(NULL);
 
-    sql_edit_replace(edits, (struct sql_span){values->span.text, row->first->span.text},
-                     sqlite3_mprintf("SELECT "));
-    SQL_EACH_CHILD (value, row) {
+    SQL_EACH_CHILD (value, first) {
         const struct sql_node *named = sql_node_uncollated(value);
 
+        sqlite3_str_appendf(text, "%s @%u", value == first->first ? "SELECT" : ",",
+                            sql_hole(edits, value));
         if (named->kind != TREE_COLUMN)
-            sql_edit_append(edits, value->span.end,
-                            sqlite3_mprintf(" AS column%u ", sql_node_place(value) + 1));
+            sqlite3_str_appendf(text, " AS column%u", sql_node_place(value) + 1);
         else if (is_ambiguous(named))
-            sql_edit_append(edits, value->span.end,
-                            sqlite3_mprintf(" AS %.*s ", (int)named->name.size, named->name.text));
+            sqlite3_str_appendf(text, " AS %.*s", (int)named->name.size, named->name.text);
     }
-    if (row->next == NULL)
-        sql_edit_replace(edits, (struct sql_span){row_end, row->span.end}, sqlite3_mprintf(" "));
-    else
-        sql_edit_replace(edits, (struct sql_span){row_end, row->next->span.text},
-                         sqlite3_mprintf(" UNION ALL VALUES "));
+    for (const struct sql_node *row = first->next; row != NULL; row = row->next) {
+        sqlite3_str_appendall(text, row == first->next ? " UNION ALL VALUES " : ", ");
+        SQL_EACH_CHILD (value, row)
+            sqlite3_str_appendf(text, "%s@%u", value == row->first ? "(" : ", ",
+                                sql_hole(edits, value));
+        sqlite3_str_appendall(text, ")");
+    }
+    sql_edit_replace(edits, values, sqlite3_str_finish(text));
 }
 
 /* SQLite names a view's result "x" with its quotes, and that of an inner query without them. */
@@ -367,12 +366,10 @@ text_name_keep(struct sql_edits *edits, const struct sql_node *column)
     if (query->parent != NULL && query->parent->kind == TREE_OTHER) {
         char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
 
-        sql_edit_append(edits, value->span.end,
-                        name != NULL ? sqlite3_mprintf(" AS \"%w\" ", name) : NULL);
+        sql_edit_alias(edits, result, name != NULL ? sqlite3_mprintf("\"%w\"", name) : NULL);
         sqlite3_free(name);
     } else {
-        sql_edit_append(edits, value->span.end,
-                        sqlite3_mprintf(" AS %.*s ", (int)column->name.size, column->name.text));
+        sql_edit_alias(edits, result, sqlite3_mprintf("%.*s", SQL_SPAN(column->span)));
     }
 }
 
@@ -427,12 +424,11 @@ values_edit(const struct sql_object *object, struct sql_tracer *tracer, struct s
                 meaning = TEXT;
         }
         if (meaning != UNKNOWN)
-            sql_edit_replace(edits, column->span,
-                             requoted(column->name, meaning == TEXT ? '\'' : '`'));
+            sql_edit_replace(edits, column, requoted(column->name, meaning == TEXT ? '\'' : '`'));
         if (meaning == TEXT)
             text_name_keep(edits, column);
     }
-    SQL_EACH_NODE (values, tree->root, TREE_BIT(TREE_VALUES))
+    SQL_EACH_INNER_FIRST (values, tree->root, TREE_BIT(TREE_VALUES))
         if (!object->is_strict && tree->is_whole && values_have_name(values))
             values_names_keep(edits, values);
 out:
@@ -441,19 +437,12 @@ out:
 }
 
 kiln_status
-sql_quotes_correct(kiln_sql *sql, const struct sql_object *object, char **text_out)
+sql_quotes_correct(struct sql_tracer *tracer, const struct sql_object *object)
 {
     struct sql_edits edits = {.names_columns = true};
-    struct sql_tracer tracer = {0};
-    kiln_status rc;
 
-    *text_out = NULL;
+    SQL_REQUIRE(tracer->sources.sql, !tracer->sources.tree->root->is_open);
     if (strchr(object->text, '"') == NULL)
         return KILN_OK;
-    SQL_TRY(sql_tracer_begin(sql, object->text, &tracer));
-    rc = values_edit(object, &tracer, &edits);
-out:
-    rc = sql_edits_finish(sql, &edits, tracer.sources.tree, rc, text_out);
-    sql_tracer_end(&tracer);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, values_edit(object, tracer, &edits));
 }

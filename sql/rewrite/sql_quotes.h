@@ -10,16 +10,16 @@
  *     stored                  kiln's dialect          SQLite's defaults
  *     WHERE "kind" = "toy"    WHERE `kind` = `toy`    WHERE `kind` = 'toy'
  *
- * Each function sets *text_out to a text from sqlite3_malloc, or to NULL if nothing changes.
+ * A *text_out is from sqlite3_malloc, or NULL if nothing changes.
  * The session must have a transaction.  errors: KILN_NOMEM, KILN_TOOBIG, those of loading a table.
  */
 #ifndef SQL_QUOTES_H
 #define SQL_QUOTES_H
 
-#include "sql/catalog/sql_catalog.h"
+#include "sql/resolve/sql_origin.h"
 
-/* The copy of a view or a trigger.  Its results keep their names. */
-kiln_status sql_quotes_correct(kiln_sql *sql, const struct sql_object *object, char **text_out);
+/* Makes the tree of a view or a trigger into its copy.  The results keep their names. */
+kiln_status sql_quotes_correct(struct sql_tracer *tracer, const struct sql_object *object);
 
 /* The statement of a new index with SQLite's defaults, in which each text has single quotes. */
 kiln_status sql_quotes_of_index(kiln_sql *sql, const char *name, const char *text, char **text_out);

@@ -2,16 +2,13 @@
 /* sql/rewrite/sql_rowids.c -- see sql/rewrite/sql_rowids.h. */
 #include "sql/rewrite/sql_rowids.h"
 
-#include "sql/resolve/sql_origin.h"
-#include "sql/syntax/sql_edits.h"
-
 #define SOURCE_ALIAS "kiln$source%u"
 
 /* What a source has under one of the three names. */
 enum meaning { NOTHING, ROWID, ALIAS, DECLARED };
 
 struct corrector {
-    struct sql_tracer tracer;
+    struct sql_tracer *tracer;
     struct sql_edits edits;
     bool *has_new_alias; /* for each source */
 };
@@ -90,7 +87,7 @@ static kiln_status
 meaning_find(struct corrector *corrector, const struct sql_source *source, struct sql_token token,
              enum meaning *meaning_out)
 {
-    kiln_sql *sql = corrector->tracer.sources.sql;
+    kiln_sql *sql = corrector->tracer->sources.sql;
     struct sql_origins origins;
     char name[SQL_NAME_BYTES];
     kiln_status rc;
@@ -101,7 +98,7 @@ meaning_find(struct corrector *corrector, const struct sql_source *source, struc
         SQL_TRY(sql_table_load(source->table));
         *meaning_out = table_meaning(source->table, name);
     } else {
-        SQL_TRY(sql_origins_of_source(&corrector->tracer, source, &origins));
+        SQL_TRY(sql_origins_of_source(corrector->tracer, source, &origins));
         if (sql_origins_named(origins, name) != NULL)
             *meaning_out = DECLARED;
         else if (other_has_rowid(sql, source))
@@ -129,7 +126,7 @@ is_merged_left(const struct sql_node *source, struct sql_token name)
 static kiln_status
 scope_search(struct corrector *corrector, const struct sql_node *scope, struct search *search)
 {
-    const struct sql_sources *sources = &corrector->tracer.sources;
+    const struct sql_sources *sources = &corrector->tracer->sources;
     enum meaning meaning;
     kiln_status rc = KILN_OK;
 
@@ -153,7 +150,7 @@ out:
 static kiln_status
 ambiguity_fail(const struct corrector *corrector, struct sql_token name)
 {
-    return sql_fail(corrector->tracer.sources.sql, KILN_INVALID,
+    return sql_fail(corrector->tracer->sources.sql, KILN_INVALID,
                     "ambiguous column name: %.*s; write the name of its table before it",
                     (int)name.size, name.text);
 }
@@ -179,23 +176,23 @@ column_qualify(struct corrector *corrector, const struct search *search)
 {
     const struct sql_node *source = search->declared->node;
     const struct sql_token name = sql_source_name(source);
-    const struct sql_span start = {search->column->span.text, search->column->span.text};
+    const struct sql_node *column = search->column;
 
     if (search->declared_count > 1)
         return ambiguity_fail(corrector, search->column->name);
-    if (name.size > 0 && is_shadowed(&corrector->tracer.sources, search, name))
+    if (name.size > 0 && is_shadowed(&corrector->tracer->sources, search, name))
         return ambiguity_fail(corrector, search->column->name);
     if (name.size > 0) {
-        sql_edit_replace(&corrector->edits, start,
-                         sqlite3_mprintf(" %.*s.", (int)name.size, name.text));
+        sql_edit_replace(
+            &corrector->edits, column,
+            sqlite3_mprintf("%.*s.%.*s", (int)name.size, name.text, SQL_SPAN(column->span)));
         return KILN_OK;
     }
     if (!corrector->has_new_alias[source->number])
-        sql_edit_append(&corrector->edits, source->span.end,
-                        sqlite3_mprintf(" AS " SOURCE_ALIAS " ", source->number));
+        sql_edit_alias(&corrector->edits, source, sqlite3_mprintf(SOURCE_ALIAS, source->number));
     corrector->has_new_alias[source->number] = true;
-    sql_edit_replace(&corrector->edits, start,
-                     sqlite3_mprintf(" " SOURCE_ALIAS ".", source->number));
+    sql_edit_replace(&corrector->edits, column,
+                     sqlite3_mprintf(SOURCE_ALIAS ".%.*s", source->number, SQL_SPAN(column->span)));
     return KILN_OK;
 }
 
@@ -215,10 +212,8 @@ result_substitute(struct corrector *corrector, const struct sql_node *column,
     SQL_EACH_NODE (at, result, TREE_BIT(TREE_COLUMN))
         if (is_bare_rowid(at))
             return ambiguity_fail(corrector, at->name);
-    char *value = sql_copy_numbered(result->first);
-
-    sql_edit_replace(&corrector->edits, column->span,
-                     value != NULL ? sqlite3_mprintf("(%z)", value) : NULL);
+    sql_edit_replace(&corrector->edits, column,
+                     sqlite3_mprintf("(@%u)", sql_hole(&corrector->edits, result->first)));
     return KILN_OK;
 }
 
@@ -264,7 +259,7 @@ out:
 static kiln_status
 using_check(struct corrector *corrector, const struct sql_node *name)
 {
-    const struct sql_sources *sources = &corrector->tracer.sources;
+    const struct sql_sources *sources = &corrector->tracer->sources;
     const struct sql_node *using = name->parent;
     bool is_declared = false;
     enum meaning meaning;
@@ -286,20 +281,17 @@ out:
 }
 
 kiln_status
-sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out)
+sql_rowids_correct(struct sql_tracer *tracer)
 {
-    struct corrector corrector = {0};
-    const struct sql_sources *sources = &corrector.tracer.sources;
-    kiln_status rc;
+    struct corrector corrector = {.tracer = tracer};
+    const struct sql_sources *sources = &tracer->sources;
+    kiln_status rc = KILN_OK;
 
-    *text_out = NULL;
-    if (!sql_contains(text, "oid") && !sql_contains(text, "rowid"))
-        return KILN_OK;
-    SQL_TRY(sql_tracer_begin(sql, text, &corrector.tracer));
     if (sources->count < 2 || !sources->tree->is_whole)
-        goto out;
+        return rc;
     corrector.has_new_alias = sql_alloc(sources->count * sizeof(bool));
-    SQL_TRY(corrector.has_new_alias != NULL ? KILN_OK : sql_no_memory(sql));
+    if (corrector.has_new_alias == NULL)
+        return sql_no_memory(sources->sql);
     SQL_EACH_NODE (at, sources->tree->root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME)) {
         if (!is_bare_rowid(at))
             continue;
@@ -309,8 +301,6 @@ sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out)
             SQL_TRY(column_correct(&corrector, at));
     }
 out:
-    rc = sql_edits_finish(sql, &corrector.edits, sources->tree, rc, text_out);
     sqlite3_free(corrector.has_new_alias);
-    sql_tracer_end(&corrector.tracer);
-    return rc;
+    return sql_tracer_edit(tracer, &corrector.edits, rc);
 }

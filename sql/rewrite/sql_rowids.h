@@ -15,10 +15,9 @@
 #ifndef SQL_ROWIDS_H
 #define SQL_ROWIDS_H
 
-#include "sql/catalog/sql_catalog.h"
+#include "sql/resolve/sql_origin.h"
 
-/* *text_out is NULL if nothing changes.
- * errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */
-kiln_status sql_rowids_correct(kiln_sql *sql, const char *text, char **text_out);
+/* errors: KILN_INVALID (a name is ambiguous); those of sql_origins_of_source. */
+kiln_status sql_rowids_correct(struct sql_tracer *tracer);
 
 #endif

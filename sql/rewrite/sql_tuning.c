@@ -10,21 +10,18 @@
  * - An ORDER BY with a LIMIT gets those of sql_first_rows.c.
  */
 #include "sql/resolve/sql_functions.h"
-#include "sql/resolve/sql_sources.h"
 #include "sql/rewrite/sql_first_rows.h"
 #include "sql/rewrite/sql_rewrite.h"
-#include "sql/syntax/sql_edits.h"
 
 enum { EQUAL_COLUMNS_MAX = 32, JOINED_TABLES_MIN = 3 };
 
 kiln_status
-sql_stars_drop(kiln_sql *sql, const char *text, char **text_out)
+sql_stars_drop(struct sql_tracer *tracer)
 {
-    struct sql_tree *tree = sql_tree_try(sql, text);
+    const struct sql_tree *tree = tracer->sources.tree;
     struct sql_edits edits = {0};
 
-    *text_out = NULL;
-    if (tree == NULL)
+    if (!tree->is_whole)
         return KILN_OK;
     SQL_EACH_NODE (exists, tree->root, TREE_BIT(TREE_EXISTS)) {
         const struct sql_node *select = sql_query_select(exists->first);
@@ -34,12 +31,9 @@ sql_stars_drop(kiln_sql *sql, const char *text, char **text_out)
             !select->is_distinct && sql_node_child(select, TREE_FROM) != NULL &&
             sql_node_child(select, TREE_GROUP) == NULL &&
             sql_node_child(exists->first, TREE_ORDER) == NULL)
-            sql_edit_replace(&edits, star->span, sqlite3_mprintf(" 1 "));
+            sql_edit_replace(&edits, star, sqlite3_mprintf("1"));
     }
-    const kiln_status rc = sql_edits_finish(sql, &edits, tree, KILN_OK, text_out);
-
-    sql_tree_release(tree);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, KILN_OK);
 }
 
 /* ---- equalities that follow from others ------------------------------------------------------ */
@@ -95,13 +89,18 @@ equalities_add(const struct sql_sources *sources, const struct sql_node *all,
     for (uint32_t middle = 0; middle < equals.count; middle++)
         for (uint32_t i = 0; i < equals.count; i++)
             items[i].implied |= (items[i].implied >> middle & 1) != 0 ? items[middle].implied : 0;
-    for (uint32_t i = equals.count; i-- > 0;)
-        for (uint32_t k = i; k-- > 0;)
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    for (uint32_t i = 0; i < equals.count; i++)
+        for (uint32_t k = 0; k < i; k++)
             if (((items[i].implied & ~items[i].stated) >> k & 1) != 0 &&
                 items[i].source != items[k].source)
-                sql_edit_replace(edits, (struct sql_span){all->span.text, all->span.text},
-                                 sqlite3_mprintf(" %.*s = %.*s AND ", SQL_SPAN(items[i].text),
-                                                 SQL_SPAN(items[k].text)));
+                sqlite3_str_appendf(text, "%.*s = %.*s AND ", SQL_SPAN(items[i].text),
+                                    SQL_SPAN(items[k].text));
+    char *added = sqlite3_str_finish(text);
+
+    if (added != NULL)
+        sql_edit_replace(edits, all, sqlite3_mprintf("%z@0", added));
 }
 
 /* ---- the minimum ----------------------------------------------------------------------------- */
@@ -183,35 +182,34 @@ minimum_order(const struct sql_sources *sources, const struct sql_node *select,
         return;
     const struct sql_token name = sql_source_name(source->node);
 
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendf(text, "(SELECT %.*s FROM @0 WHERE ", SQL_SPAN(value->span));
     if (where != NULL)
-        sql_edit_enclose(edits, where->first->span, sqlite3_mprintf("("), sqlite3_mprintf(") AND"));
-    sql_edit_enclose(edits, (struct sql_span){from->span.text, select->span.end},
-                     sqlite3_mprintf(" (SELECT %.*s FROM ", SQL_SPAN(value->span)),
-                     sqlite3_mprintf("%s %.*s IS NOT NULL ORDER BY 1 LIMIT 1) AS %.*s ",
-                                     where != NULL ? "" : " WHERE", SQL_SPAN(value->span),
-                                     (int)name.size, name.text));
+        sqlite3_str_appendf(text, "@%u AND ", sql_hole(edits, where->first));
+    sqlite3_str_appendf(text, "%.*s IS NOT NULL ORDER BY 1 LIMIT 1) AS %.*s", SQL_SPAN(value->span),
+                        (int)name.size, name.text);
+    sql_edit_replace(edits, from->first, sqlite3_str_finish(text));
+    if (where != NULL)
+        sql_edit_remove(edits, where);
 }
 
 kiln_status
-sql_plans_tune(kiln_sql *sql, const char *text, char **text_out)
+sql_plans_tune(struct sql_tracer *tracer)
 {
-    struct sql_sources sources;
+    const struct sql_sources *sources = &tracer->sources;
+    const bool is_local = sources->sql->remote == NULL;
     struct sql_edits edits = {0};
-    kiln_status rc;
 
-    SQL_TRY(sql_sources_find(sql, text, &sources));
-    if (!sources.tree->is_whole)
-        goto out;
-    SQL_EACH_NODE (at, sources.tree->root, TREE_BIT(TREE_SELECT) | TREE_BIT(TREE_WHERE)) {
-        if (at->kind == TREE_SELECT && sql->remote == NULL)
-            sql_first_rows_tune(&sources, at, &edits);
-        if (at->kind == TREE_SELECT && sql->remote == NULL && sql_node_has(at->first, TREE_CALL))
-            minimum_order(&sources, at, &edits);
-        else if (at->first->kind == TREE_AND && sources.count >= JOINED_TABLES_MIN)
-            equalities_add(&sources, at->first, &edits);
+    if (!sources->tree->is_whole)
+        return KILN_OK;
+    SQL_EACH_NODE (at, sources->tree->root, TREE_BIT(TREE_SELECT) | TREE_BIT(TREE_WHERE)) {
+        if (at->kind == TREE_SELECT && is_local)
+            sql_first_rows_tune(sources, at, &edits);
+        if (at->kind == TREE_SELECT && is_local && sql_node_has(at->first, TREE_CALL))
+            minimum_order(sources, at, &edits);
+        else if (at->first->kind == TREE_AND && sources->count >= JOINED_TABLES_MIN)
+            equalities_add(sources, at->first, &edits);
     }
-out:
-    rc = sql_edits_finish(sql, &edits, sources.tree, rc, text_out);
-    sql_sources_free(&sources);
-    return rc;
+    return sql_tracer_edit(tracer, &edits, KILN_OK);
 }

@@ -302,7 +302,7 @@ static char *
 copy_text(const char *table, const char *query)
 {
     return sqlite3_mprintf(sql_mentions(query, "last_insert_rowid")
-                               ? "INSERT INTO main.\"%w\" " SQL_COPY_BEGIN "%s" SQL_COPY_END
+                               ? "INSERT INTO main.\"%w\" " SQL_COPY_BEGIN "(%s)" SQL_COPY_END
                                : "INSERT INTO main.\"%w\" %s",
                            table, query);
 }

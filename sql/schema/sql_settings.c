@@ -9,7 +9,6 @@
 #include "kiln_feed.h"
 #include "sql/schema/sql_ddl.h"
 #include "sql/sql_schema_internal.h"
-#include "sql/syntax/sql_edits.h"
 
 /* Of two clauses for the feed, the later one in this list holds. */
 enum clause { COMPRESSED, FEED, FEED_OLD, EXPIRY, NONE };
@@ -61,7 +60,8 @@ kiln_status
 sql_settings_take(kiln_sql *sql, const struct sql_tree *tree, char **text_out)
 {
     const struct sql_node *previous = NULL;
-    struct sql_edits edits = {0};
+    const char *rest = tree->text;
+    sqlite3_str *text = sqlite3_str_new(NULL);
     kiln_status rc = KILN_OK;
 
     SQL_EACH_NODE (item, tree->root, TREE_BIT(TREE_ITEM)) {
@@ -72,13 +72,15 @@ sql_settings_take(kiln_sql *sql, const struct sql_tree *tree, char **text_out)
                 SQL_TRY(misplaced(sql, clause_at(at)));
             const char *comma = sql_token_at(previous->span.end).text;
 
-            sql_edit_replace(&edits, (struct sql_span){comma, item->span.end},
-                             sqlite3_mprintf("%s", ""));
+            sqlite3_str_append(text, rest, (int)(comma - rest));
+            rest = item->span.end;
         }
         previous = item;
     }
+    if (rest != tree->text)
+        sqlite3_str_appendall(text, rest);
 out:
-    return sql_edits_finish(sql, &edits, tree, rc, text_out);
+    return sql_text_finish(sql, text, rc, text_out);
 }
 
 static kiln_status
@@ -162,22 +164,17 @@ static kiln_status
 clause_show(kiln_sql *sql, const char *name, char **text_inout)
 {
     struct sql_tree *tree;
-    struct sql_edits edits = {0};
-    char *shown;
     kiln_status rc =
         sql_tree_status(sql, sql_tree_parse_definition(sql_span_of(*text_inout), &tree));
 
     if (rc == KILN_OK && sql_node_has(tree->root, TREE_ITEM)) {
         const char *end = tree->root->first->last->span.end;
 
-        sql_edit_append(
-            &edits, end,
-            sqlite3_mprintf(", \n\tCONSTRAINT %s CHECK (1)%s", name, *end == '\n' ? "" : "\n"));
-    }
-    rc = sql_edits_finish(sql, &edits, tree, rc, &shown);
-    if (shown != NULL) {
         sqlite3_free(*text_inout);
-        *text_inout = shown;
+        *text_inout =
+            sqlite3_mprintf("%.*s, \n\tCONSTRAINT %s CHECK (1)%s%s", (int)(end - tree->text),
+                            tree->text, name, *end == '\n' ? "" : "\n", end);
+        rc = *text_inout != NULL ? KILN_OK : sql_no_memory(sql);
     }
     sql_tree_release(tree);
     return rc;

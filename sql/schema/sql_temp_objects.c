@@ -61,8 +61,8 @@ static kiln_status
 corrections_hash(kiln_sql *sql, const char *head, const char *rest, uint64_t *hash_out)
 {
     char *text = sqlite3_mprintf("%s%s", head, rest), *corrected = NULL;
-    const kiln_status rc =
-        text != NULL ? sql_comparisons_correct(sql, text, &corrected) : sql_no_memory(sql);
+    const kiln_status rc = text != NULL ? sql_comparisons_correct_text(sql, text, false, &corrected)
+                                        : sql_no_memory(sql);
 
     *hash_out = 0;
     if (rc != KILN_OK)

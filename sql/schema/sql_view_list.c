@@ -7,10 +7,9 @@
  * names a changed table or view, directly or through other views.  A change of a name that no view
  * has had costs nothing.
  */
-#include "sql/read/sql_index_use.h"
 #include "sql/resolve/sql_varying.h"
+#include "sql/rewrite/sql_flatten.h"
 #include "sql/rewrite/sql_partial.h"
-#include "sql/rewrite/sql_quotes.h"
 #include "sql/rewrite/sql_rewrite.h"
 #include "sql/rewrite/sql_rowids.h"
 #include "sql/sql_schema_internal.h"
@@ -165,24 +164,31 @@ changes_spread(struct sql_views *views)
     views->change_count = 0;
 }
 
+/* Makes those corrections of a copy that depend on the schema. */
+static kiln_status
+copy_correct(kiln_sql *sql, const struct sql_object *view, struct sql_tracer *tracer)
+{
+    kiln_status rc;
+
+    SQL_TRY(sql_view_begin(sql, view, tracer));
+    SQL_TRY(sql_rowids_correct(tracer));
+    SQL_TRY(sql_partial_correct(tracer));
+    SQL_TRY(sql_varying_correct(tracer));
+    rc = sql_comparisons_correct(tracer, false);
+out:
+    return rc;
+}
+
 static kiln_status
 corrections_find(kiln_sql *sql, struct sql_view *view)
 {
-    kiln_status (*const corrections[])(kiln_sql *, const char *, char **) = {
-        sql_rowids_correct, sql_comparisons_correct, sql_partial_correct, sql_varying_correct,
-        sql_index_view_correct};
-    char *requoted = NULL;
-    kiln_status rc = sql_quotes_correct(sql, view->object, &requoted);
-    const char *text = requoted != NULL ? requoted : view->object->text;
-    uint64_t hash = sql_hash_add(1, requoted != NULL ? requoted : "");
+    struct sql_tracer tracer = {0};
+    char *corrected;
+    const kiln_status rc =
+        sql_tracer_finish(&tracer, copy_correct(sql, view->object, &tracer), &corrected);
+    const uint64_t hash = sql_hash_add(1 + (rc != KILN_OK), corrected != NULL ? corrected : "");
 
-    for (size_t i = 0; i < sizeof(corrections) / sizeof(*corrections) && rc == KILN_OK; i++) {
-        char *corrected = NULL;
-        rc = corrections[i](sql, text, &corrected);
-        hash = sql_hash_add(hash, corrected != NULL ? corrected : rc != KILN_OK ? "-" : "");
-        sqlite3_free(corrected);
-    }
-    sqlite3_free(requoted);
+    sqlite3_free(corrected);
     if (rc != KILN_OK && !sql_view_is_left_out(rc))
         return rc;
     view->corrections = hash;

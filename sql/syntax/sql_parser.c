@@ -2,17 +2,13 @@
 /* sql/syntax/sql_parser.c -- the parser's tokens, nodes and limits. */
 #include "sql/syntax/sql_parser.h"
 
+#include <stdlib.h>
+
 #include "sql/sql_assert.h"
+#include "sql/syntax/sql_nodes.h"
 
-/* A subquery takes several nodes, and a chain of operators has no parentheses. */
-enum { HEIGHT_MAX = 8 * SQL_NESTING_MAX };
-enum { SLAB_NODES_MIN = 16, SLAB_NODES_MAX = 1024, TEXT_BYTES_PER_NODE = 4 };
+enum { TEXT_BYTES_PER_NODE = 4 };
 static_assert(TREE_KINDS <= 64, "sql_node.kinds has a bit for each");
-
-struct sql_slab {
-    struct sql_slab *previous;
-    struct sql_node nodes[];
-};
 
 static const struct sql_token no_token = {SQL_END, "", 0};
 
@@ -52,6 +48,25 @@ operator_size(const char *at)
     }
 }
 
+/* A template has only holes, and parameters with their numbers. */
+static void
+parameter_number(struct sql_parser *parser)
+{
+    if (parser->reads_template) {
+        parser->parameter = strtoul(parser->at.text + 1, NULL, 10);
+        return;
+    }
+    const kiln_status rc = sql_parameter_add(&parser->parameters, parser->at, &parser->parameter);
+    uint32_t *count = &parser->tree->parameter_count;
+
+    if (rc == KILN_NOMEM)
+        stop(parser, KILN_NOMEM);
+    else if (rc == KILN_TOOBIG)
+        *count = SQL_PARAMETERS_MAX + 1;
+    else if (parser->parameter > *count)
+        *count = (uint32_t)parser->parameter;
+}
+
 struct sql_token
 sql_parser_advance(struct sql_parser *parser)
 {
@@ -73,8 +88,7 @@ sql_parser_advance(struct sql_parser *parser)
         parser->constant = TREE_BLOB;
     } else if (sql_parameter_extend(at)) {
         parser->constant = TREE_PARAMETER;
-        if (sql_parameter_add(&parser->parameters, *at, &parser->parameter) == KILN_NOMEM)
-            stop(parser, KILN_NOMEM);
+        parameter_number(parser);
     } else if (at->kind == SQL_OTHER && at->size == 1) {
         at->size = operator_size(at->text);
     }
@@ -115,31 +129,16 @@ sql_parser_name(struct sql_parser *parser)
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
-static void
-slab_add(struct sql_parser *parser)
-{
-    size_t count =
-        SLAB_NODES_MIN + (size_t)(parser->text_end - parser->at.text) / TEXT_BYTES_PER_NODE;
-
-    count = count < SLAB_NODES_MAX ? count : SLAB_NODES_MAX;
-    struct sql_slab *slab = sqlite3_malloc64(sizeof(*slab) + count * sizeof(*slab->nodes));
-    if (slab == NULL) {
-        stop(parser, KILN_NOMEM);
-        return;
-    }
-    slab->previous = parser->tree->slabs;
-    parser->tree->slabs = slab;
-    parser->free = slab->nodes;
-    parser->free_end = slab->nodes + count;
-}
-
 struct sql_node *
 sql_parser_begin(struct sql_parser *parser, enum sql_kind kind)
 {
-    if (parser->free == parser->free_end && parser->status == KILN_OK)
-        slab_add(parser);
-    struct sql_node *node = parser->free != parser->free_end ? parser->free++ : &parser->spare;
+    const size_t expected = (size_t)(parser->text_end - parser->at.text) / TEXT_BYTES_PER_NODE;
+    struct sql_node *node = parser->status == KILN_OK ? sql_node_new(parser->tree, expected) : NULL;
 
+    if (node == NULL) {
+        stop(parser, KILN_NOMEM);
+        node = &parser->spare;
+    }
     *node = (struct sql_node){.kind = (uint8_t)kind,
                               .kinds = TREE_BIT(kind),
                               .span = {parser->at.text, NULL},
@@ -158,7 +157,7 @@ sql_parser_add(struct sql_parser *parser, struct sql_node *parent, struct sql_no
     parent->count++;
     parent->kinds |= child->kinds;
     child->parent = parent;
-    if (child->height >= parent->height && (parent->height = child->height + 1) > HEIGHT_MAX)
+    if (child->height >= parent->height && (parent->height = child->height + 1) > SQL_HEIGHT_MAX)
         stop(parser, KILN_TOOBIG);
 }
 
@@ -189,18 +188,6 @@ sql_parser_leave(struct sql_parser *parser, struct sql_node *node)
 
 /* ---- trees ----------------------------------------------------------------------------------- */
 
-void
-sql_tree_release(struct sql_tree *tree)
-{
-    if (tree == NULL || --tree->references > 0)
-        return;
-    for (struct sql_slab *slab = tree->slabs, *previous; slab != NULL; slab = previous) {
-        previous = slab->previous;
-        sqlite3_free(slab);
-    }
-    sqlite3_free(tree);
-}
-
 enum goal { STATEMENTS, DEFINITION, VALUE };
 
 static kiln_status
@@ -212,12 +199,14 @@ parse(struct sql_span text, enum goal goal, struct sql_tree **tree_out)
     *tree_out = NULL;
     if (tree == NULL)
         return KILN_NOMEM;
-    *tree = (struct sql_tree){.is_whole = true, .references = 1};
-    memcpy(tree->text, text.text, size);
-    tree->text[size] = '\0';
+    char *copy = memcpy(tree + 1, text.text, size);
+
+    copy[size] = '\0';
+    *tree = (struct sql_tree){.text = copy, .is_whole = true, .references = 1};
     struct sql_parser parser = {.tree = tree,
                                 .at = {SQL_OTHER, tree->text, 0},
                                 .end = tree->text,
+                                .text = copy,
                                 .text_end = tree->text + size,
                                 .reads_definitions = goal == DEFINITION};
 
@@ -256,4 +245,27 @@ kiln_status
 sql_tree_parse_value(struct sql_span text, struct sql_tree **tree_out)
 {
     return parse(text, VALUE, tree_out);
+}
+
+kiln_status
+sql_template_parse(struct sql_tree *tree, char *text, enum sql_kind kind,
+                   struct sql_node **list_out)
+{
+    const bool was_whole = tree->is_whole;
+    struct sql_parser parser = {.tree = tree,
+                                .at = {SQL_OTHER, text, 0},
+                                .end = text,
+                                .text = text,
+                                .text_end = text + strlen(text),
+                                .reads_template = true};
+
+    tree->is_whole = true;
+    (void)sql_parser_advance(&parser);
+    *list_out = sql_parse_list(&parser, kind);
+    if (parser.status == KILN_OK)
+        parser.status = SQL_CHECK(NULL, tree->is_whole && parser.at.kind == SQL_END);
+    if (parser.status == KILN_OK)
+        (void)sql_node_open(*list_out);
+    tree->is_whole = was_whole;
+    return parser.status;
 }

@@ -16,12 +16,14 @@ struct sql_parser {
     enum sql_kind constant; /* NUMBER, BLOB or PARAMETER if `at` is one; else MISSING */
     size_t parameter;       /* its number */
     const char *end;        /* of the token before `at` */
+    char *text;
     const char *text_end;
+    bool reads_template;    /* see sql_template_parse */
     bool reads_definitions; /* see sql_tree_parse_definition */
     uint32_t depth;
     kiln_status status;
     struct sql_parameters parameters;
-    struct sql_node *free, *free_end, spare;
+    struct sql_node spare;
 };
 
 /* ---- sql_parser.c ---------------------------------------------------------------------------- */
@@ -62,6 +64,12 @@ sql_parser_expect(struct sql_parser *parser, const char *word)
 }
 
 static inline bool
+sql_parser_at_hole(const struct sql_parser *parser)
+{
+    return parser->reads_template && parser->at.text[0] == '@';
+}
+
+static inline bool
 sql_parser_at_end(const struct sql_parser *parser)
 {
     return parser->at.kind == SQL_END || parser->at.text[0] == ';';
@@ -70,6 +78,8 @@ sql_parser_at_end(const struct sql_parser *parser)
 /* ---- sql_parser_values.c --------------------------------------------------------------------- */
 
 struct sql_node *sql_parse_value(struct sql_parser *parser);
+/* The current token alone. */
+struct sql_node *sql_parse_leaf(struct sql_parser *parser, enum sql_kind kind);
 /* Adds values that commas separate. */
 void sql_parse_values(struct sql_parser *parser, struct sql_node *parent);
 /* A list in parentheses, which may be empty. */
@@ -85,7 +95,7 @@ struct sql_node *sql_parse_window(struct sql_parser *parser);
 
 /* ---- sql_parser_statements.c ----------------------------------------------------------------- */
 
-/* Is the current token the "(" of a subquery? */
+/* Is the current token the "(" of a subquery, or a hole? */
 bool sql_parser_at_query(const struct sql_parser *parser);
 struct sql_node *sql_parse_subquery(struct sql_parser *parser);
 /* A SOURCE that has not ended, with the name and the arguments of a table. */
@@ -97,6 +107,8 @@ uint8_t sql_parse_conflict(struct sql_parser *parser);
 struct sql_node *sql_parse_query_or_write(struct sql_parser *parser);
 /* The statement should have ended.  It moves to that end. */
 void sql_parser_statement_end(struct sql_parser *parser);
+/* A parent of one or more nodes of this kind; see sql_edit_replace. */
+struct sql_node *sql_parse_list(struct sql_parser *parser, enum sql_kind kind);
 void sql_parse_script(struct sql_parser *parser, struct sql_node *script);
 
 /* ---- sql_parser_definitions.c ---------------------------------------------------------------- */

@@ -104,23 +104,28 @@ sql_parse_table(struct sql_parser *parser, bool has_arguments)
 }
 
 static struct sql_node *
+indexed_read(struct sql_parser *parser)
+{
+    struct sql_node *indexed = sql_parser_begin(parser, TREE_INDEXED);
+
+    indexed->negated = sql_parser_take(parser, "NOT");
+    sql_parser_expect(parser, "INDEXED");
+    if (!indexed->negated) {
+        sql_parser_expect(parser, "BY");
+        indexed->name = sql_parser_name(parser);
+    } else if (strncmp(indexed->span.text, SQL_INDEXED_BY, strlen(SQL_INDEXED_BY)) == 0) {
+        indexed->name = sql_token_at(indexed->span.text + strlen(SQL_INDEXED_BY));
+    }
+    return sql_parser_end(parser, indexed);
+}
+
+static struct sql_node *
 source_end(struct sql_parser *parser, struct sql_node *source, bool has_alias)
 {
     if (has_alias)
         sql_parser_add(parser, source, name_read(parser, TREE_NAME));
-    if (sql_token_is(parser->at, "INDEXED") || sql_token_is(parser->at, "NOT")) {
-        struct sql_node *indexed = sql_parser_begin(parser, TREE_INDEXED);
-
-        indexed->negated = sql_parser_take(parser, "NOT");
-        sql_parser_expect(parser, "INDEXED");
-        if (!indexed->negated) {
-            sql_parser_expect(parser, "BY");
-            indexed->name = sql_parser_name(parser);
-        } else if (strncmp(indexed->span.text, SQL_INDEXED_BY, strlen(SQL_INDEXED_BY)) == 0) {
-            indexed->name = sql_token_at(indexed->span.text + strlen(SQL_INDEXED_BY));
-        }
-        sql_parser_add(parser, source, sql_parser_end(parser, indexed));
-    }
+    if (sql_token_is(parser->at, "INDEXED") || sql_token_is(parser->at, "NOT"))
+        sql_parser_add(parser, source, indexed_read(parser));
     return sql_parser_end(parser, source);
 }
 
@@ -129,8 +134,8 @@ static struct sql_node *from_read(struct sql_parser *parser);
 static struct sql_node *
 source_read(struct sql_parser *parser)
 {
-    struct sql_node *source =
-        parser->at.text[0] == '(' ? source_begin(parser) : sql_parse_table(parser, true);
+    const bool is_named = parser->at.text[0] != '(' && !sql_parser_at_hole(parser);
+    struct sql_node *source = is_named ? sql_parse_table(parser, true) : source_begin(parser);
 
     if (source->name.size == 0 && sql_parser_at_query(parser)) {
         sql_parser_add(parser, source, sql_parse_subquery(parser));
@@ -240,12 +245,12 @@ values_read(struct sql_parser *parser, bool is_inserted)
     (void)sql_parser_advance(parser);
     do {
         const struct sql_slab *slab = parser->tree->slabs;
-        struct sql_node *free = parser->free, *row = sql_parse_row(parser);
+        struct sql_node *free = parser->tree->free, *row = sql_parse_row(parser);
 
         if (!is_inserted || values->count == 0 || (row->kinds & ~constants) != 0)
             sql_parser_add(parser, values, row);
         else if (slab == parser->tree->slabs)
-            parser->free = free;
+            parser->tree->free = free;
     } while (sql_parser_take(parser, ","));
     return sql_parser_end(parser, values);
 }
@@ -289,6 +294,15 @@ order_and_limit_add(struct sql_parser *parser, struct sql_node *parent)
     sql_parser_add(parser, parent, sql_parser_end(parser, limit));
 }
 
+static struct sql_node *
+arm_read(struct sql_parser *parser, bool is_inserted)
+{
+    if (sql_parser_at_hole(parser))
+        return sql_parse_leaf(parser, TREE_PARAMETER);
+    return sql_token_is(parser->at, "VALUES") ? values_read(parser, is_inserted)
+                                              : select_read(parser);
+}
+
 /* What follows the WITH of a query. */
 static void
 query_fill(struct sql_parser *parser, struct sql_node *query, bool is_inserted)
@@ -296,10 +310,10 @@ query_fill(struct sql_parser *parser, struct sql_node *query, bool is_inserted)
     static const char *const compounds[] = {"UNION", "EXCEPT", "INTERSECT", NULL};
 
     for (struct sql_token merging = {SQL_END, "", 0};; is_inserted = false) {
-        struct sql_node *arm = sql_token_is(parser->at, "VALUES") ? values_read(parser, is_inserted)
-                                                                  : select_read(parser);
+        struct sql_node *arm = arm_read(parser, is_inserted);
 
-        arm->name = merging;
+        if (arm->kind != TREE_PARAMETER)
+            arm->name = merging;
         arm->op = merging.size > 0 ? TREE_MERGES : 0;
         sql_parser_add(parser, query, arm);
         if (!sql_token_among(parser->at, compounds))
@@ -324,6 +338,8 @@ query_read(struct sql_parser *parser, bool is_inserted)
 bool
 sql_parser_at_query(const struct sql_parser *parser)
 {
+    if (sql_parser_at_hole(parser))
+        return true;
     return parser->at.text[0] == '(' && sql_token_among(sql_token_after(parser->at), query_words);
 }
 
@@ -332,6 +348,8 @@ sql_parse_subquery(struct sql_parser *parser)
 {
     const char *start = parser->at.text;
 
+    if (sql_parser_at_hole(parser))
+        return sql_parse_leaf(parser, TREE_PARAMETER);
     sql_parser_enter(parser);
     sql_parser_expect(parser, "(");
     struct sql_node *query = query_read(parser, false);
@@ -401,10 +419,14 @@ insert_fill(struct sql_parser *parser, struct sql_node *insert)
 {
     if (parser->at.text[0] == '(')
         sql_parser_add(parser, insert, names_read(parser, TREE_NAMES));
-    if (sql_parser_take(parser, "DEFAULT"))
+    if (sql_token_is(parser->at, "DEFAULT")) {
+        struct sql_node *defaults = sql_parse_leaf(parser, TREE_DEFAULTS);
+
         sql_parser_expect(parser, "VALUES");
-    else
+        sql_parser_add(parser, insert, sql_parser_end(parser, defaults));
+    } else {
         sql_parser_add(parser, insert, query_read(parser, true));
+    }
     while (at_upsert(parser))
         sql_parser_add(parser, insert, upsert_read(parser));
 }
@@ -516,4 +538,37 @@ sql_parse_script(struct sql_parser *parser, struct sql_node *script)
         sql_parser_add(parser, script, sql_parser_end(parser, statement));
         parser->parameters.count = 0;
     }
+}
+
+/* ---- templates ------------------------------------------------------------------------------- */
+
+static struct sql_node *
+part_read(struct sql_parser *parser, enum sql_kind kind)
+{
+    switch (kind) {
+    case TREE_WHERE:
+    case TREE_ON: return sql_parse_clause(parser, kind);
+    case TREE_SET: return set_read(parser);
+    case TREE_NAMES: return names_read(parser, kind);
+    case TREE_NAME: return name_read(parser, kind);
+    case TREE_INDEXED: return indexed_read(parser);
+    default: return sql_parse_value(parser);
+    }
+}
+
+struct sql_node *
+sql_parse_list(struct sql_parser *parser, enum sql_kind kind)
+{
+    switch (kind) {
+    case TREE_RESULT: return results_read(parser);
+    case TREE_KEY: return sql_parse_keys(parser);
+    case TREE_SOURCE: return from_read(parser);
+    case TREE_SELECT:
+    case TREE_VALUES: return query_read(parser, false);
+    default: break;
+    }
+    struct sql_node *list = sql_parser_begin(parser, TREE_SCRIPT);
+
+    sql_parser_add(parser, list, part_read(parser, kind));
+    return sql_parser_end(parser, list);
 }

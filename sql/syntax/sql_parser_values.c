@@ -118,8 +118,8 @@ kind_set(struct sql_node *node, enum sql_kind kind)
         node->kinds |= child->kinds;
 }
 
-static struct sql_node *
-leaf_read(struct sql_parser *parser, enum sql_kind kind)
+struct sql_node *
+sql_parse_leaf(struct sql_parser *parser, enum sql_kind kind)
 {
     struct sql_node *leaf = sql_parser_begin(parser, kind);
 
@@ -197,7 +197,7 @@ static struct sql_node *
 named_read(struct sql_parser *parser)
 {
     static const char *const times[] = {"CURRENT_TIME", "CURRENT_DATE", "CURRENT_TIMESTAMP", NULL};
-    struct sql_node *node = leaf_read(parser, TREE_COLUMN);
+    struct sql_node *node = sql_parse_leaf(parser, TREE_COLUMN);
 
     if (parser->at.text[0] == '(' && node->name.text[0] != '\'')
         return call_read(parser, node);
@@ -218,7 +218,7 @@ named_read(struct sql_parser *parser)
 static struct sql_node *
 prefix_read(struct sql_parser *parser, enum sql_kind kind)
 {
-    struct sql_node *node = leaf_read(parser, kind);
+    struct sql_node *node = sql_parse_leaf(parser, kind);
 
     sql_parser_enter(parser);
     sql_parser_add(parser, node,
@@ -233,7 +233,7 @@ operand_read(struct sql_parser *parser)
     const struct sql_token at = parser->at;
 
     if (parser->constant != TREE_MISSING)
-        return leaf_read(parser, parser->constant);
+        return sql_parse_leaf(parser, parser->constant);
     if (sql_parser_at_query(parser))
         return sql_parse_subquery(parser);
     if (at.text[0] == '(') {
@@ -246,7 +246,7 @@ operand_read(struct sql_parser *parser)
     if (at.size == 1 && (at.text[0] == '+' || at.text[0] == '-' || at.text[0] == '~'))
         return prefix_read(parser, TREE_PREFIX);
     if (at.text[0] == '*' || sql_token_is(at, "NULL"))
-        return leaf_read(parser, at.text[0] == '*' ? TREE_STAR : TREE_NULL);
+        return sql_parse_leaf(parser, at.text[0] == '*' ? TREE_STAR : TREE_NULL);
     if (sql_token_is(at, "NOT") || sql_token_is(at, "EXISTS"))
         return prefix_read(parser, sql_token_is(at, "NOT") ? TREE_NOT : TREE_EXISTS);
     if (sql_token_is(at, "CASE"))
@@ -348,7 +348,7 @@ set_read(struct sql_parser *parser)
         inner = inner->first;
     if (inner->kind != TREE_QUERY || sqlite3_libversion_number() < SQLITE_IGNORES_PARENTHESES)
         return row;
-    char *text = parser->tree->text;
+    char *text = parser->text;
 
     memset(text + (row->span.text - text), ' ', (size_t)(inner->span.text - row->span.text));
     memset(text + (inner->span.end - text), ' ', (size_t)(row->span.end - inner->span.end));

@@ -4,16 +4,6 @@
 #include "sql/syntax/sql_tree.h"
 
 void
-sql_span_append(sqlite3_str *text, struct sql_span span)
-{
-    const char *end = span.text;
-
-    for (struct sql_token at = sql_token_at(end); at.text < span.end; at = sql_token_after(at))
-        end = at.text + at.size;
-    sqlite3_str_appendf(text, "%.*s ", (int)(end - span.text), span.text);
-}
-
-void
 sql_literal_append(sqlite3_str *text, struct sql_token name)
 {
     size_t quotes = name.kind == SQL_QUOTED;
@@ -73,14 +63,6 @@ type_of(const struct sql_node *cast)
     return (struct sql_span){cast->qualifier.text, cast->qualifier.text + cast->qualifier.size};
 }
 
-/* What follows the keys of a window, up to its end. */
-static struct sql_span
-frame_of(const struct sql_node *window)
-{
-    return (struct sql_span){window->last != NULL ? window->last->span.end : window->span.text,
-                             window->span.end};
-}
-
 /* Compares two nodes of one kind, without their children. */
 static bool
 labels_alike(const struct sql_node *a, const struct sql_node *b)
@@ -93,7 +75,7 @@ labels_alike(const struct sql_node *a, const struct sql_node *b)
     case TREE_COMPARE: return true; /* `op` stands for all spellings of the name */
     case TREE_WINDOW:
         return tokens_equal(a->name, b->name) && tokens_equal(a->qualifier, b->qualifier) &&
-               spans_equal(frame_of(a), frame_of(b));
+               spans_equal(sql_node_tail(a), sql_node_tail(b));
     default: return tokens_equal(a->name, b->name) && a->is_distinct == b->is_distinct;
     }
 }

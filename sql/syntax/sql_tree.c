@@ -155,6 +155,14 @@ sql_node_uncollated(const struct sql_node *node)
     return node;
 }
 
+bool
+sql_node_is_within(const struct sql_node *node, const struct sql_node *top)
+{
+    while (node != NULL && node != top)
+        node = node->parent;
+    return node != NULL;
+}
+
 uint32_t
 sql_node_place(const struct sql_node *node)
 {

@@ -12,11 +12,13 @@
 #include "sql/sql_common.h"
 
 enum { SQL_NESTING_MAX = 1000 }; /* of parentheses, CASE and prefixes; SQLite has the same limit */
+/* A subquery takes several nodes, and a chain of operators has no parentheses. */
+enum { SQL_HEIGHT_MAX = 8 * SQL_NESTING_MAX };
 enum { SQL_TUNED_BYTES_MAX = 16 << 10 }; /* a longer text gets no correction that only adds speed */
 
-/* SQLite refuses INDEXED BY for a virtual table.  It gets this instead, with the index and the end of
- * the comment. */
-#define SQL_INDEXED_BY "NOT INDEXED /*kiln$by "
+/* SQLite refuses INDEXED BY for a virtual table.  It gets NOT INDEXED instead, with the index in a
+ * comment between those words. */
+#define SQL_INDEXED_BY "NOT /*kiln$by "
 
 /* The comments list the children in order, with optional ones in brackets. */
 enum sql_kind {
@@ -72,9 +74,10 @@ enum sql_kind {
     TREE_KEY,     /* value */
     TREE_LIMIT,   /* value [value] */
     /* The name of a write is its verb, and `op` its OR, such as SQLITE_REPLACE. */
-    TREE_INSERT,     /* [WITH] SOURCE [NAMES] [QUERY] UPSERT... [RESULTS] */
+    TREE_INSERT,     /* [WITH] SOURCE [NAMES], a QUERY or DEFAULTS, UPSERT... [RESULTS] */
     TREE_UPDATE,     /* [WITH] SOURCE SET [FROM] [WHERE] [RESULTS] [ORDER] [LIMIT] */
     TREE_DELETE,     /* [WITH] SOURCE [WHERE] [RESULTS] [ORDER] [LIMIT] */
+    TREE_DEFAULTS,   /* the words DEFAULT VALUES */
     TREE_UPSERT,     /* [ORDER of the target] [WHERE] [SET [WHERE]] */
     TREE_SET,        /* ASSIGNMENT... */
     TREE_ASSIGNMENT, /* NAME or NAMES, and a value */
@@ -123,6 +126,7 @@ struct sql_node {
     uint8_t op;       /* COMPARE: SQLITE_INDEX_CONSTRAINT_*.  Others: the bits above */
     bool negated;     /* BETWEEN, IN, PATTERN, ISNULL.  A LIMIT with it has its offset first */
     bool is_distinct; /* SELECT, CALL */
+    bool is_open; /* an edit has reached it, so the span is only its former text (sql_nodes.h) */
     uint16_t flags;
     uint16_t height;
     uint32_t number; /* PARAMETER: as in SQLite, or 0 if it is too high.  SOURCE: from 0 */
@@ -131,6 +135,8 @@ struct sql_node {
     struct sql_span span;
     struct sql_token name, qualifier; /* size 0: absent.  The name of a constant is its text */
     struct sql_node *parent, *first, *last, *next;
+    struct sql_span lead, tail; /* see sql_node_lead */
+    struct sql_node *twin;      /* its latest copy */
 };
 
 /* WITH does not count as a verb.  REPLACE is an INSERT, VALUES a QUERY, and END a COMMIT.  Callers
@@ -185,8 +191,12 @@ struct sql_tree {
     struct sql_token stray; /* the first token outside the grammar, if it is not whole */
     uint8_t joins;          /* the bits of all sources */
     uint32_t source_count, references;
+    uint32_t parameter_count; /* the highest number; above SQL_PARAMETERS_MAX: too many */
+    const char *text;         /* the copy that the parser has read, or from sql_tree_print */
+    bool is_edited;           /* the text is out of date */
+    size_t node_count, node_count_max; /* with those that edits have dropped */
     struct sql_slab *slabs;
-    char text[]; /* the copy that the nodes point into */
+    struct sql_node *free, *free_end;
 };
 
 /* Parses statements.  It sets no message.  errors: KILN_TOOBIG (SQL_NESTING_MAX), KILN_NOMEM. */
@@ -236,6 +246,12 @@ static inline bool
 sql_head_defines(const struct sql_head *head)
 {
     return head->verb >= HEAD_CREATE && head->verb <= HEAD_ALTER;
+}
+
+static inline bool
+sql_tree_defines(const struct sql_tree *tree)
+{
+    return sql_token_defines(sql_token_at(tree->text));
 }
 
 static inline bool
@@ -292,6 +308,21 @@ const struct sql_node *sql_node_child(const struct sql_node *node, enum sql_kind
 const struct sql_node *sql_node_bare(const struct sql_node *node);
 /* The same without COLLATE, which SQLite also skips for the name of a column. */
 const struct sql_node *sql_node_uncollated(const struct sql_node *node);
+/* Is it `top`, or below it? */
+bool sql_node_is_within(const struct sql_node *node, const struct sql_node *top);
+/* Is it the SELECT that the first statement begins with? */
+static inline bool
+sql_node_begins(const struct sql_node *select)
+{
+    const struct sql_node *query = select->parent;
+
+    return select->kind == TREE_SELECT && query->first == select &&
+           query->parent->kind == TREE_SCRIPT && query->parent->first == query;
+}
+/* The text between a node and its previous sibling, or else the start of its parent.  The tail of a
+ * node is its text after the last child.  Both are in sql_nodes.c. */
+struct sql_span sql_node_lead(const struct sql_node *node, const struct sql_node *previous);
+struct sql_span sql_node_tail(const struct sql_node *node);
 /* Its place among the children of its parent, from 0. */
 uint32_t sql_node_place(const struct sql_node *node);
 /* The WHERE or ON of a query or write that only AND, OR and parentheses separate from the value,

@@ -50,16 +50,17 @@ excluded_column(const struct compiler *compiler, const struct sql_node *node)
     return column;
 }
 
-/* The column kiln$row makes a subquery with excluded.x depend on the row. */
+/* With `has_row`, excluded.x is a value of the proposed row.  The column kiln$row then makes a
+ * subquery depend on that row. */
 static kiln_status
-expression_append(const struct compiler *compiler, const struct sql_node *value)
+expression_append(const struct compiler *compiler, const struct sql_node *value, bool has_row)
 {
     const struct sql_table *table = compiler->write->table;
     struct sql_edits edits = {0};
     char *text;
     kiln_status rc = KILN_OK;
 
-    SQL_EACH_NODE (at, value, TREE_BIT(TREE_COLUMN)) {
+    SQL_EACH_NODE (at, value, has_row ? TREE_BIT(TREE_COLUMN) : 0) {
         const int column = excluded_column(compiler, at);
 
         if (column == NOT_EXCLUDED)
@@ -67,12 +68,11 @@ expression_append(const struct compiler *compiler, const struct sql_node *value)
         SQL_TRY(sql_operand_name_check(table->sql, at));
         sqlite3_str *call = sqlite3_str_new(NULL);
 
-        sqlite3_str_appendall(call, " ");
         const bool noted = column >= 0 && sql_column_note(table, &table->columns[column], call);
 
         sqlite3_str_appendf(call, "kiln$excluded(%d, " SQL_ROW_COLUMN ")%s", column,
                             noted ? ")" : "");
-        sql_edit_replace(&edits, at->span, sqlite3_str_finish(call));
+        sql_edit_replace(&edits, at, sqlite3_str_finish(call));
     }
 out:
     rc = sql_edits_print(table->sql, &edits, value, rc, &text);
@@ -86,7 +86,7 @@ static kiln_status
 operand_append(const struct compiler *compiler, const struct sql_node *value)
 {
     sqlite3_str_appendall(compiler->query, "(");
-    const kiln_status rc = expression_append(compiler, value);
+    const kiln_status rc = expression_append(compiler, value, true);
 
     sqlite3_str_appendall(compiler->query, ")");
     return rc;
@@ -147,7 +147,7 @@ subquery_add(struct compiler *compiler, const struct sql_node *names, const stru
     }
     compiler->result_count++;
     sqlite3_str_appendall(compiler->query, ") AS ");
-    SQL_TRY(expression_append(compiler, query));
+    SQL_TRY(expression_append(compiler, query, true));
     sqlite3_str_appendf(compiler->query, " SELECT kiln$keep(%u", first);
     for (uint32_t i = 0; i < count; i++)
         sqlite3_str_appendf(compiler->query, ", c%u", i);
@@ -190,10 +190,9 @@ query_write(struct compiler *compiler, const struct sql_node *part, char **text_
 
     compiler->query = sqlite3_str_new(NULL);
     SQL_TRY(sql_one_row_register(compiler->write->table));
-    if (with != NULL && sql_node_names_source(with, sql_token_at("excluded")))
-        sqlite3_str_appendf(compiler->query, "%.*s", SQL_SPAN(with->span));
-    else if (with != NULL)
-        SQL_TRY(expression_append(compiler, with));
+    if (with != NULL)
+        SQL_TRY(expression_append(compiler, with,
+                                  !sql_node_names_source(with, sql_token_at("excluded"))));
     sqlite3_str_appendall(compiler->query, " ");
     if (part->kind == TREE_SET) {
         SQL_EACH_CHILD (assignment, part)

@@ -210,11 +210,29 @@ bulk_matches(struct sql_write *write, const struct sql_node *update)
     return true;
 }
 
+/* The DELETE that finds the rows of an UPDATE. */
+static kiln_status
+finder_compile(kiln_sql *sql, struct sql_tree *tree, sqlite3_stmt **finder_out)
+{
+    const struct sql_node *update = tree->root->first;
+    struct sql_edits edits = {0};
+    kiln_status rc;
+
+    sql_edit_verb(&edits, update, TREE_DELETE);
+    sql_edit_remove(&edits, sql_node_child(update, TREE_SET));
+    tree->references++;
+    SQL_TRY(sql_edits_apply(sql, &edits, &tree, KILN_OK));
+    rc = sql_prepare_tree(sql, tree, finder_out);
+out:
+    sql_tree_release(tree);
+    return rc;
+}
+
 /* It only adds speed, so a failure keeps the UPDATE. */
 static void
-bulk_compile(struct sql_write *write, const struct sql_tree *tree)
+bulk_compile(struct sql_write *write, struct sql_tree *tree)
 {
-    const struct sql_node *source = tree->root->first->first, *set = source->next;
+    const struct sql_node *set = sql_node_child(tree->root->first, TREE_SET);
     kiln_sql *sql = write->sql;
     sqlite3_stmt *finder = NULL;
     kiln_status rc = KILN_OK;
@@ -224,9 +242,7 @@ bulk_compile(struct sql_write *write, const struct sql_tree *tree)
     if (rc == KILN_OK && write->values.count == 0 && write->again.statement == NULL)
         rc = sql_one_row_prepare(sql, write->again.text, &write->again.statement);
     if (rc == KILN_OK)
-        rc = sql_prepare_owned(
-            sql, sqlite3_mprintf("DELETE FROM %.*s %s", SQL_SPAN(source->span), set->span.end),
-            &finder);
+        rc = finder_compile(sql, tree, &finder);
     write->finds_by_delete = rc == KILN_OK;
     if (rc == KILN_OK)
         write->again.terms = write->values;
@@ -237,7 +253,7 @@ bulk_compile(struct sql_write *write, const struct sql_tree *tree)
 }
 
 void
-sql_direct_write_match(struct sql_write *write, const struct sql_tree *tree)
+sql_direct_write_match(struct sql_write *write, struct sql_tree *tree)
 {
     const bool may_match = write->verb != SQL_INSERT || write->single || write->is_split;
 

@@ -168,12 +168,6 @@ has_json(const struct sql_node *clause)
 
 /* ---- upserts and RETURNING ------------------------------------------------------------------- */
 
-static void
-span_drop(struct compiler *compiler, struct sql_span span)
-{
-    sql_edit_replace(&compiler->edits, span, sqlite3_mprintf(" "));
-}
-
 static kiln_status
 upsert_add(struct sql_write *write, struct sql_assignment **upsert_out)
 {
@@ -231,7 +225,7 @@ upsert_compile(struct compiler *compiler, const struct sql_node *clause)
 
     if (write->upsert_count > 0 && write->upserts[write->upsert_count - 1].target == SQL_TARGET_ANY)
         return sql_syntax_fail(write->sql, sql_token_at(clause->span.text));
-    span_drop(compiler, clause->span);
+    sql_edit_remove(&compiler->edits, clause);
     SQL_TRY(upsert_add(write, &upsert));
     if (target != NULL) {
         SQL_EACH_CHILD (key, target)
@@ -257,6 +251,17 @@ out:
     return rc;
 }
 
+/* Appends a part of the statement, and a space. */
+static kiln_status
+part_append(kiln_sql *sql, const struct sql_node *part, sqlite3_str *text)
+{
+    char *printed;
+    const kiln_status rc = sql_edits_print(sql, &(struct sql_edits){0}, part, KILN_OK, &printed);
+
+    sqlite3_str_appendf(text, "%z ", printed);
+    return rc;
+}
+
 /* Since SQLite 3.46, a subquery on the statement's own table is evaluated for each row. */
 static kiln_status
 returning_compile(struct compiler *compiler)
@@ -267,11 +272,14 @@ returning_compile(struct compiler *compiler)
     char row[SQL_ROW_NAME_BYTES], *query;
     kiln_status rc = sql_one_row_register(write->table);
 
-    if (compiler->with != NULL)
-        sqlite3_str_appendf(text, "%.*s ", SQL_SPAN(compiler->with->span));
-    span_drop(compiler, (struct sql_span){results->name.text, results->span.end});
-    sqlite3_str_appendf(text, "SELECT %.*s FROM %s AS \"%w\"", SQL_SPAN(results->span),
-                        sql_row_name(write->table, row), write->table->name);
+    sql_edit_remove(&compiler->edits, results);
+    if (rc == KILN_OK && compiler->with != NULL)
+        rc = part_append(write->sql, compiler->with, text);
+    sqlite3_str_appendall(text, "SELECT ");
+    if (rc == KILN_OK)
+        rc = part_append(write->sql, results, text);
+    sqlite3_str_appendf(text, "FROM %s AS \"%w\"", sql_row_name(write->table, row),
+                        write->table->name);
     if (rc == KILN_OK)
         rc = sql_shared_with_keep(write, compiler->with, results, text);
     write->returning_counts = counts_rows(results);
@@ -291,7 +299,7 @@ returning_compile(struct compiler *compiler)
 static char *
 idle_set(const struct sql_table *table)
 {
-    return sqlite3_mprintf(" SET \"%w\" = NULL ", table->columns[0].name);
+    return sqlite3_mprintf("SET \"%w\" = NULL", table->columns[0].name);
 }
 
 /*
@@ -320,7 +328,7 @@ update_compile(struct compiler *compiler)
     /* SQLite passes the values through a temporary table, where JSON becomes a text. */
     write->again_always |= has_json(set) && (rules->has_json || has_json(compiler->returning));
     if (write->again_always)
-        sql_edit_replace(&compiler->edits, set->span, idle_set(write->table));
+        sql_edit_replace(&compiler->edits, set, idle_set(write->table));
     if (!write->again_always && !cascades)
         return KILN_OK;
     return sql_assignment_compile(write, set, &write->again);
@@ -345,8 +353,8 @@ default_list_add(struct compiler *compiler)
         sqlite3_str_appendf(list, "%s\"%w\"", separator, table->columns[i].name);
         separator = ", ";
     }
-    sqlite3_str_appendall(list, ") ");
-    sql_edit_append(&compiler->edits, compiler->target->span.end, sqlite3_str_finish(list));
+    sqlite3_str_appendall(list, ")");
+    sql_edit_insert(&compiler->edits, compiler->target, TREE_NAMES, sqlite3_str_finish(list));
 }
 
 /* `rows` is the query of an INSERT, or NULL for DEFAULT VALUES. */
@@ -380,13 +388,9 @@ insert_compile(struct compiler *compiler)
     write->single = is_one_row(rows);
     write->copies_rows =
         !write->single && (write->table->rules->has_insert_trigger || compiler->returning != NULL);
-    if (write->copies_rows && (needs_copy(write, rows) || needs_copy(write, compiler->with))) {
-        /* Not sql_edit_enclose, which would give the last result an alias. */
-        sql_edit_replace(&compiler->edits, (struct sql_span){rows->span.text, rows->span.text},
-                         sqlite3_mprintf(" " SQL_COPY_BEGIN));
-        sql_edit_replace(&compiler->edits, (struct sql_span){rows->span.end, rows->span.end},
-                         sqlite3_mprintf(SQL_COPY_END));
-    }
+    if (write->copies_rows && (needs_copy(write, rows) || needs_copy(write, compiler->with)))
+        sql_edit_replace(&compiler->edits, rows,
+                         sqlite3_mprintf("(" SQL_COPY_BEGIN "@0" SQL_COPY_END ")"));
     SQL_EACH_CHILD (clause, compiler->statement)
         if (clause->kind == TREE_UPSERT)
             SQL_TRY(upsert_compile(compiler, clause));
@@ -408,23 +412,21 @@ delete_compile(struct compiler *compiler)
                              sql_enforces_references(write->sql) || compiler->returning != NULL;
 
     write->finds_by_update = write->table->without_rowid && order_shows;
-    if (write->finds_by_update) {
-        sql_edit_replace(&compiler->edits,
-                         (struct sql_span){compiler->statement->name.text, target->span.text},
-                         sqlite3_mprintf(" UPDATE "));
-        sql_edit_append(&compiler->edits, target->span.end, idle_set(write->table));
-    }
     write->clears = target->next == NULL && sql_node_child(target, TREE_INDEXED) == NULL;
     if (write->clears)
-        sql_edit_append(&compiler->edits, target->span.end,
-                        sqlite3_mprintf(" WHERE " SQL_CLEAR_FUNCTION "()"));
+        sql_edit_insert(&compiler->edits, target, TREE_WHERE,
+                        sqlite3_mprintf("WHERE " SQL_CLEAR_FUNCTION "()"));
+    if (write->finds_by_update) {
+        sql_edit_verb(&compiler->edits, compiler->statement, TREE_UPDATE);
+        sql_edit_insert(&compiler->edits, target, TREE_SET, idle_set(write->table));
+    }
 }
 
-/* *main_out is NULL if the main statement is the tree's text. */
+/* The tree becomes that of the main statement. */
 static kiln_status
-parts_compile(struct sql_write *write, const struct sql_tree *tree, char **main_out)
+parts_compile(struct sql_write *write, struct sql_tree **tree_inout)
 {
-    const struct sql_node *statement = tree->root->first;
+    const struct sql_node *statement = (*tree_inout)->root->first;
     struct compiler compiler = {.write = write,
                                 .statement = statement,
                                 .target = sql_node_child(statement, TREE_SOURCE),
@@ -445,7 +447,7 @@ parts_compile(struct sql_write *write, const struct sql_tree *tree, char **main_
     if (compiler.returning != NULL)
         rc = returning_compile(&compiler);
 out:
-    return sql_edits_finish(write->sql, &compiler.edits, tree, rc, main_out);
+    return sql_edits_apply(write->sql, &compiler.edits, tree_inout, rc);
 }
 
 /* ---- the statement --------------------------------------------------------------------------- */
@@ -468,58 +470,41 @@ target_find(struct sql_write *write, const struct sql_node *target)
     return sql_table_load(write->table);
 }
 
-/* Each part has only some of the parameters, so all get their numbers first. */
-static kiln_status
-parameters_number(struct sql_write *write, struct sql_tree **tree_inout)
-{
-    const struct sql_node *statement = (*tree_inout)->root->first;
-    char *numbered;
-
-    write->is_split = write->verb == SQL_UPDATE || sql_node_has(statement, TREE_UPSERT) ||
-                      sql_node_child(statement, TREE_RESULTS) != NULL;
-    if (!write->is_split || !sql_node_has(statement, TREE_PARAMETER))
-        return KILN_OK;
-    sqlite3_str *copy = sqlite3_str_new(NULL);
-    kiln_status rc = sql_parameters_number(write->text, copy, &write->parameter_count);
-
-    SQL_TRY(sql_text_finish(write->sql, copy, rc, &numbered));
-    sql_tree_release(*tree_inout);
-    rc = sql_tree_take(write->sql, numbered, tree_inout);
-out:
-    sqlite3_free(numbered);
-    return rc;
-}
-
 /* SQLite has the better message, if it finds the error too. */
 static kiln_status
-stray_report(kiln_sql *sql, const struct sql_tree *tree)
+stray_report(kiln_sql *sql, struct sql_tree *tree)
 {
     sqlite3_stmt *statement = NULL;
-    const kiln_status rc = sql_prepare(sql, tree->text, &statement);
+    const kiln_status rc = sql_prepare_tree(sql, tree, &statement);
 
     sqlite3_finalize(statement);
     return rc != KILN_OK ? rc : sql_syntax_fail(sql, tree->stray);
 }
 
 static kiln_status
-table_write_compile(struct sql_write *write, struct sql_tree **tree_inout)
+table_write_compile(struct sql_write *write, struct sql_tree *tree)
 {
+    const struct sql_node *statement = tree->root->first;
     kiln_sql *sql = write->sql;
-    char *main = NULL;
+    struct sql_tree *main = tree;
     kiln_status rc;
 
     if (!sql->owns_sqlite) /* a direct write would not pass xBegin */
         return sql_fail(sql, KILN_READONLY, SQL_ONLY_READS);
-    if (!(*tree_inout)->is_whole)
-        return stray_report(sql, *tree_inout);
-    SQL_TRY(parameters_number(write, tree_inout));
-    SQL_TRY(parts_compile(write, *tree_inout, &main));
-    SQL_TRY(sql_prepare(sql, main != NULL ? main : (*tree_inout)->text, &write->main));
-    if (!write->is_split)
-        write->parameter_count = (uint32_t)sqlite3_bind_parameter_count(write->main);
-    sql_direct_write_match(write, *tree_inout);
+    if (!tree->is_whole)
+        return stray_report(sql, tree);
+    write->is_split = write->verb == SQL_UPDATE || sql_node_has(statement, TREE_UPSERT) ||
+                      sql_node_child(statement, TREE_RESULTS) != NULL;
+    if (write->is_split && tree->parameter_count > SQL_PARAMETERS_MAX)
+        return sql_fail(sql, KILN_TOOBIG, "too many SQL variables");
+    main->references++;
+    SQL_TRY(parts_compile(write, &main));
+    SQL_TRY(sql_prepare_tree(sql, main, &write->main));
+    write->parameter_count = write->is_split ? tree->parameter_count
+                                             : (uint32_t)sqlite3_bind_parameter_count(write->main);
+    sql_direct_write_match(write, tree);
 out:
-    sqlite3_free(main);
+    sql_tree_release(main);
     return rc;
 }
 
@@ -548,9 +533,9 @@ sql_write_compile(kiln_sql *sql, const char *text, struct sql_write **write_out)
     }
     if (write->table != NULL) {
         SQL_TRY(sql_copy(sql, text, &write->text));
-        SQL_TRY(table_write_compile(write, &tree));
+        SQL_TRY(table_write_compile(write, tree));
     } else {
-        SQL_TRY(sql_prepare(sql, text, &write->main));
+        SQL_TRY(sql_prepare_tree(sql, tree, &write->main));
         write->parameter_count = (uint32_t)sqlite3_bind_parameter_count(write->main);
     }
     *write_out = write;

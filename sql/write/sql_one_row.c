@@ -180,7 +180,7 @@ sql_one_row_prepare(kiln_sql *sql, const char *text, sqlite3_stmt **statement_ou
     kiln_status rc;
 
     SQL_TRY(sql_tree_take(sql, text, &tree));
-    SQL_TRY(sql_prepare(sql, text, statement_out));
+    SQL_TRY(sql_prepare_tree(sql, tree, statement_out));
     const struct sql_node *select = sql_query_select(tree->root->first);
     int waits = 0;
 

@@ -209,7 +209,7 @@ sql_operand_enclose(kiln_sql *sql, struct sql_edits *edits, const struct sql_nod
         end = own != NULL
                   ? sqlite3_mprintf("%z COLLATE %.*s) ", end, (int)own->name.size, own->name.text)
                   : sqlite3_mprintf("%z) ", end);
-    sql_edit_enclose(edits, node->span, sqlite3_mprintf(" ((SELECT "), end);
+    sql_edit_replace(edits, node, end != NULL ? sqlite3_mprintf("((SELECT @0%z", end) : NULL);
     return true;
 }
 

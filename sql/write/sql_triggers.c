@@ -75,9 +75,15 @@ kiln_status
 sql_routine_of_trigger(kiln_sql *sql, const struct sql_object *trigger,
                        struct sql_routine **routine_out)
 {
+    struct sql_tracer tracer = {0};
     char *requoted = NULL;
-    kiln_status rc = sql_quotes_correct(sql, trigger, &requoted);
+    kiln_status rc = KILN_OK;
 
+    if (strchr(trigger->text, '"') != NULL) {
+        rc = sql_tracer_begin(sql, trigger->text, &tracer);
+        rc = rc == KILN_OK ? sql_quotes_correct(&tracer, trigger) : rc;
+        rc = sql_tracer_finish(&tracer, rc, &requoted);
+    }
     if (rc == KILN_OK)
         rc = sql_routine_new(sql, trigger->name, requoted != NULL ? requoted : trigger->text,
                              routine_out);
@@ -215,7 +221,6 @@ use_write(const struct compiler *compiler, const struct sql_node *node, uint32_t
     bool noted = false;
     kiln_status rc = KILN_OK;
 
-    sqlite3_str_appendall(text, " ");
     if (table != NULL && !is_rowid)
         noted = sql_column_note(table, &table->columns[use.column], text);
     else if (compiler->view != NULL)
@@ -288,7 +293,7 @@ use_translate(struct translation *translation, const struct sql_node *node,
     sqlite3_str *text = sqlite3_str_new(NULL);
 
     rc = use_write(compiler, node, number, collates, text);
-    sql_edit_replace(&translation->edits, node->span, sqlite3_str_finish(text));
+    sql_edit_replace(&translation->edits, node, sqlite3_str_finish(text));
     if (rc != KILN_OK || leaking == NULL ||
         (count > 0 && translation->leaking[count - 1] == leaking))
         goto out;
@@ -303,16 +308,18 @@ out:
 static void
 raise_translate(struct sql_edits *edits, const struct sql_node *call)
 {
-    const struct sql_node *action = call->first, *message = action->next;
+    sqlite3_str *text = sqlite3_str_new(NULL);
 
-    sql_edit_replace(edits, (struct sql_span){call->span.text, action->span.end},
-                     sqlite3_mprintf(" kiln$raise(%d", sql_conflict_of(action->name)));
-    if (message != NULL && message->kind == TREE_COLUMN && message->qualifier.size == 0) {
-        sqlite3_str *text = sqlite3_str_new(NULL);
-
-        sql_literal_append(text, message->name);
-        sql_edit_replace(edits, message->span, sqlite3_str_finish(text));
+    sqlite3_str_appendf(text, "kiln$raise(%d", sql_conflict_of(call->first->name));
+    for (const struct sql_node *at = call->first->next; sql_node_is_value(at); at = at->next) {
+        sqlite3_str_appendall(text, ", ");
+        if (at->kind == TREE_COLUMN && at->qualifier.size == 0)
+            sql_literal_append(text, at->name);
+        else
+            sqlite3_str_appendf(text, "@%u", sql_hole(edits, at));
     }
+    sqlite3_str_appendall(text, ")");
+    sql_edit_replace(edits, call, sqlite3_str_finish(text));
 }
 
 static kiln_status
@@ -354,9 +361,6 @@ part_translate(const struct compiler *compiler, const struct sql_node *top, char
     SQL_EACH_INNER_FIRST (at, top, UINT64_MAX)
         SQL_TRY(node_translate(&translation, at));
     SQL_TRY(SQL_CHECK(compiler->sql, translation.leaking_count == 0));
-    if (top == compiler->routine->when)
-        sql_edit_replace(&translation.edits, (struct sql_span){top->span.text, top->span.text},
-                         sqlite3_mprintf("SELECT 1 WHERE "));
 out:
     sqlite3_free((void *)translation.leaking);
     return sql_edits_print(compiler->sql, &translation.edits, top, rc, text_out);
@@ -370,11 +374,14 @@ step_compile(const struct compiler *compiler, const struct sql_node *top,
     char *text;
     kiln_status rc;
 
+    if (sql_node_has(top, TREE_PARAMETER))
+        return sql_fail(sql, KILN_INVALID, "trigger cannot use variables");
     SQL_TRY(part_translate(compiler, top, &text));
+    if (top == compiler->routine->when &&
+        (text = sqlite3_mprintf("SELECT 1 WHERE %z", text)) == NULL)
+        return sql_no_memory(sql);
     SQL_TRY(sql_write_compile(sql, text, step_out));
     (*step_out)->is_step = true;
-    if ((*step_out)->parameter_count > compiler->program->use_count)
-        rc = sql_fail(sql, KILN_INVALID, "trigger cannot use variables");
 out:
     sqlite3_free(text);
     return rc;
