@@ -171,10 +171,20 @@ is_shadowed(const struct sql_sources *sources, const struct search *search, stru
     return false;
 }
 
+/* Parentheses around one source replace its name with their own alias. */
+static const struct sql_node *
+outermost_of(const struct sql_node *source)
+{
+    while (source->parent->count == 1 && source->parent->parent->kind == TREE_SOURCE &&
+           sql_node_child(source->parent->parent, TREE_NAME) != NULL)
+        source = source->parent->parent;
+    return source;
+}
+
 static kiln_status
 column_qualify(struct corrector *corrector, const struct search *search)
 {
-    const struct sql_node *source = search->declared->node;
+    const struct sql_node *source = outermost_of(search->declared->node);
     const struct sql_token name = sql_source_name(source);
     const struct sql_node *column = search->column;
 

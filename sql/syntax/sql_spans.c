@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/syntax/sql_spans.c -- copies parts of a text, and compares expressions. */
+/* sql/syntax/sql_spans.c -- lists and literals in a text, and the comparison of expressions. */
 #include "sql/base/sql_errors.h"
 #include "sql/syntax/sql_tree.h"
 
