@@ -411,8 +411,8 @@ protocol_text(int reason)
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
         return "the other end refused our certificate: check its host names, and the clocks";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
-        return "the other end requires a certificate: see --tls-cert, or check that this is not "
-               "the peer port";
+        return "the other end requires a certificate: see --tls-cert or KILN_TLS_CERT, or check "
+               "that this is not the peer port";
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return "the other end sent no certificate";
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_TLSV1_ALERT_PROTOCOL_VERSION: return "the other end does not support TLS 1.3";

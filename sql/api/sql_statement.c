@@ -136,8 +136,9 @@ names_keep(kiln_sql_statement *statement)
         has_names |= sql_is_digit(*++at);
     kiln_status rc = has_names ? sql_parameters_find(statement->text, &names, &count) : KILN_OK;
 
-    statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
-    if (rc != KILN_OK || statement->names == NULL)
+    if (rc == KILN_OK)
+        statement->names = sql_alloc(count * (sizeof(char *) + 1) + strlen(statement->text));
+    if (statement->names == NULL)
         SQL_TRY(sql_no_memory(statement->sql));
     if (statement->kind == DDL)
         statement->parameter_count = (uint32_t)count;
@@ -376,6 +377,20 @@ result_of(const kiln_sql_statement *statement)
     return write != NULL && write->returning != NULL ? write->returning : statement->compiled;
 }
 
+/* After a change of a temporary or attached table, SQLite compiles only the running text again.
+ * A flat query reads neither. */
+static sqlite3_stmt *
+names_of(const kiln_sql_statement *statement)
+{
+    const struct sql_prepared *query = &statement->query;
+
+    if (query->original == NULL)
+        return result_of(statement);
+    const int renewals = sqlite3_stmt_status(query->statement, SQLITE_STMTSTATUS_REPREPARE, 0);
+
+    return renewals == 0 || query->is_flat ? query->original : query->statement;
+}
+
 uint32_t
 kiln_sql_column_count(const kiln_sql_statement *statement)
 {
@@ -387,10 +402,7 @@ kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
 {
     if (index >= kiln_sql_column_count(statement))
         return NULL;
-    sqlite3_stmt *original = statement->query.original;
-    const bool is_current = sqlite3_column_count(original) == (int)kiln_sql_column_count(statement);
-
-    return sqlite3_column_name(is_current ? original : result_of(statement), (int)index);
+    return sqlite3_column_name(names_of(statement), (int)index);
 }
 
 const char *

@@ -192,10 +192,12 @@ column_qualify(struct corrector *corrector, const struct search *search)
         return ambiguity_fail(corrector, search->column->name);
     if (name.size > 0 && is_shadowed(&corrector->tracer->sources, search, name))
         return ambiguity_fail(corrector, search->column->name);
-    if (name.size > 0) {
+    if (name.size > 0) { /* an alias such as `cast` needs quotes here */
+        const char *format = name.kind == SQL_WORD ? "`%.*s`.%.*s" : "%.*s.%.*s";
+
         sql_edit_replace(
             &corrector->edits, column,
-            sqlite3_mprintf("%.*s.%.*s", (int)name.size, name.text, SQL_SPAN(column->span)));
+            sqlite3_mprintf(format, (int)name.size, name.text, SQL_SPAN(column->span)));
         return KILN_OK;
     }
     if (!corrector->has_new_alias[source->number])

@@ -153,7 +153,9 @@ master_find(const struct sql_sources *sources, const struct sql_node *node,
 {
     *name_out = sql_token_at("");
     if (node->kind != TREE_SOURCE) {
-        if (names_master(node->qualifier) && qualifies_master(sources, node))
+        const bool is_complete = node->kind == TREE_STAR || node->name.size > 0;
+
+        if (is_complete && names_master(node->qualifier) && qualifies_master(sources, node))
             *name_out = node->qualifier;
     } else if (is_redirected(&sources->items[node->number])) {
         if (node->parent->kind != TREE_FROM && node->parent->kind != TREE_IN)

@@ -348,6 +348,17 @@ edit_apply(struct sql_tree *tree, const struct sql_edits *edits, struct sql_edit
     return KILN_OK;
 }
 
+/* Would this alias give another meaning to a name, or to a text in double quotes? */
+static bool
+alias_captures(const struct sql_node *query, const char *alias)
+{
+    SQL_EACH_NODE (at, query, TREE_BIT(TREE_COLUMN))
+        if (at->qualifier.size == 0 && at->name.kind == SQL_QUOTED &&
+            sql_token_names(at->name, alias))
+            return true;
+    return false;
+}
+
 /*
  * Rule 3.  A column is named without its qualifier.  That alias could hide another column from an
  * ORDER BY, so it is given only where an outer query sees it, and in a compound query.
@@ -362,15 +373,19 @@ name_keep(struct sql_tree *tree, const struct sql_edits *edits, struct sql_node 
         query != NULL && (query->parent->kind == TREE_SOURCE || query->parent->kind == TREE_COMMON);
     char *text;
 
-    if (result->name.size > 0 || value->kind == TREE_STAR)
+    if (result->name.size > 0 || value->kind == TREE_STAR || !tree->is_whole)
         return KILN_OK;
     if (edits->names_columns && core->kind == TREE_COLUMN)
         return KILN_OK;
-    if ((is_read ? core : value)->kind != TREE_COLUMN) {
+    if ((is_read ? core : sql_node_bare(value))->kind != TREE_COLUMN) {
         char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
+        const bool is_unread = !is_read && query != NULL && name != NULL;
+        const bool captures = is_unread && alias_captures(query, name);
 
-        text = name != NULL ? sqlite3_mprintf("AS \"%w\"", name) : NULL;
+        text = name != NULL && !captures ? sqlite3_mprintf("AS \"%w\"", name) : NULL;
         sqlite3_free(name);
+        if (captures)
+            return KILN_OK;
     } else if (is_read || (query != NULL && sql_query_select(query) == NULL)) {
         text = sqlite3_mprintf("AS %.*s", (int)core->name.size, core->name.text);
     } else {

@@ -6,7 +6,7 @@
 
 enum { SLAB_NODES_MIN = 16, SLAB_NODES_MAX = 1024 };
 /* Copies of copies grow exponentially, so an edited tree may only grow so much. */
-enum { GROWTH_NODES = 1 << 19, GROWTH_FACTOR = 16 };
+enum { GROWTH_NODES = 1 << 20, GROWTH_FACTOR = 32 };
 
 struct sql_slab {
     struct sql_slab *previous;

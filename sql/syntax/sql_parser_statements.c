@@ -155,6 +155,8 @@ join_read(struct sql_parser *parser, uint8_t *join_out)
     *join_out = 0;
     if (sql_parser_take(parser, ","))
         return true;
+    if (!sql_token_among(parser->at, join_words))
+        return sql_parser_take(parser, "JOIN");
     while (sql_token_among(parser->at, join_words)) {
         const struct sql_token word = sql_parser_advance(parser);
 
@@ -165,7 +167,8 @@ join_read(struct sql_parser *parser, uint8_t *join_out)
                                                      : 0;
     }
     parser->tree->joins |= *join_out;
-    return sql_parser_take(parser, "JOIN");
+    sql_parser_expect(parser, "JOIN");
+    return true;
 }
 
 static struct sql_node *

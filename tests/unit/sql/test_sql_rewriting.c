@@ -137,6 +137,21 @@ a_result_without_an_alias_keeps_its_name(void)
     finish();
 }
 
+static void
+a_corrected_query_has_the_names_of_a_new_temporary_table(void)
+{
+    start();
+    RUN("CREATE TEMP TABLE n(first); INSERT INTO n VALUES (1)");
+    kiln_sql_statement *statement = prepared("SELECT n.* FROM n, t WHERE lower(s) = 'a'");
+
+    CHECK_EQ(rows_of(statement), 1);
+    RUN("DROP TABLE n; CREATE TEMP TABLE n(second); INSERT INTO n VALUES (1)");
+    CHECK_EQ(rows_of(statement), 1);
+    CHECK_STR(kiln_sql_column_name(statement, 0), "second");
+    kiln_sql_finalize(statement);
+    finish();
+}
+
 /* Each query has no row with the first definition of `x`, and one with the second. */
 static const struct {
     const char *query, *before, *after, *value;
@@ -213,5 +228,6 @@ a_delete_may_end_inside_a_comment(void)
 TEST_MAIN("sql_rewriting", TEST(a_flag_of_another_table_keeps_its_truth),
           TEST(long_conditions_stay_within_the_depth_of_an_expression),
           TEST(a_result_without_an_alias_keeps_its_name),
+          TEST(a_corrected_query_has_the_names_of_a_new_temporary_table),
           TEST(a_prepared_query_follows_a_new_definition), TEST(a_prepared_query_uses_a_new_index),
           TEST(a_prepared_write_follows_a_temporary_table), TEST(a_delete_may_end_inside_a_comment))
