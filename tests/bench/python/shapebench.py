@@ -97,9 +97,9 @@ def respell(shape: Shape, spelling: str, tables: list[str]) -> Shape:
 class Sides:
     """The same tables in both engines."""
 
-    def __init__(self, directory: str, sqlite_defaults: bool) -> None:
+    def __init__(self, directory: str, sqlite_defaults: bool, cached: int) -> None:
         self.connections = {engine: connect(engine, directory, sqlite_defaults,
-                                            isolation_level=None, cached_statements=256)
+                                            isolation_level=None, cached_statements=cached)
                             for engine in ENGINES}
         self.calculator = sqlite3.connect(":memory:")
         self.random = random.Random(1)
@@ -160,6 +160,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=0.02, help="of one round of one shape")
     parser.add_argument("--sqlite-defaults", action="store_true", help="use kiln.sqlite3")
+    parser.add_argument("--uncached", action="store_true", help="each run compiles its statement")
     parser.add_argument("--spelling", choices=SPELLINGS, default="plain",
                         help="how queries name their tables; all but plain omit the writes")
     options = parser.parse_args()
@@ -174,7 +175,7 @@ def main() -> None:
     print(f"{versions()}; microseconds of CPU time for each statement; {options.rows} rows")
     print(f"{'':24}{'kiln':>12}{'sqlite3':>12}{'ratio':>9}")
     with tempfile.TemporaryDirectory() as directory:
-        sides = Sides(directory, options.sqlite_defaults)
+        sides = Sides(directory, options.sqlite_defaults, 0 if options.uncached else 256)
         for shape in lines:
             if shape.name == "table":
                 sides.execute(shape.text)
