@@ -379,19 +379,22 @@ name_keep(struct sql_tree *tree, const struct sql_edits *edits, struct sql_node 
         return KILN_OK;
     if ((is_read ? core : sql_node_bare(value))->kind != TREE_COLUMN) {
         char *name = sqlite3_mprintf("%.*s", SQL_SPAN(value->span));
-        const bool is_unread = !is_read && query != NULL && name != NULL;
-        const bool captures = is_unread && alias_captures(query, name);
+        if (name == NULL)
+            return KILN_NOMEM;
+        const bool captures = !is_read && query != NULL && alias_captures(query, name);
 
-        text = name != NULL && !captures ? sqlite3_mprintf("AS \"%w\"", name) : NULL;
+        text = sqlite3_mprintf("AS \"%w\"", name);
         sqlite3_free(name);
-        if (captures)
+        if (captures) {
+            sqlite3_free(text);
             return KILN_OK;
+        }
     } else if (is_read || (query != NULL && sql_query_select(query) == NULL)) {
         text = sqlite3_mprintf("AS %.*s", (int)core->name.size, core->name.text);
     } else {
         return KILN_OK;
     }
-    if (sql_tree_keep_text(tree, text) != KILN_OK)
+    if (text == NULL || sql_tree_keep_text(tree, text) != KILN_OK)
         return KILN_NOMEM;
     result_name(result, text);
     return KILN_OK;

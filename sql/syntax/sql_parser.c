@@ -85,7 +85,7 @@ sql_parser_advance(struct sql_parser *parser)
 
         at->kind = SQL_OTHER;
         at->size = quote != NULL ? (size_t)(quote + 1 - at->text) : strlen(at->text);
-        parser->constant = TREE_BLOB;
+        parser->constant = quote != NULL ? TREE_BLOB : TREE_MISSING;
     } else if (sql_parameter_extend(at)) {
         parser->constant = TREE_PARAMETER;
         parameter_number(parser);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/fuzz/fuzz_sql_tree.c -- the SQL parser: any text gives a tree whose spans nest, and a text
- * that SQLite compiles gives a whole one.  Input: the text.
+ * that SQLite compiles gives a whole one.  An edited tree prints as itself.  Input: the text.
  */
 #include <stdlib.h>
 
-#include "sql/syntax/sql_tree.h"
+#include "sql/sql_internal.h"
+#include "sql/syntax/sql_edits.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -50,6 +51,28 @@ spans_check(const struct sql_tree *tree)
         abort();
 }
 
+/* Each column and each comparison becomes an operand of an operator that binds loosely. */
+static void
+edits_check(struct sql_tree *tree)
+{
+    static kiln_sql session;
+    struct sql_edits edits = {0};
+
+    SQL_EACH_INNER_FIRST (at, tree->root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_COMPARE))
+        sql_edit_replace(&edits, at, sqlite3_mprintf("@0 OR x"));
+    tree->references++;
+    session.status = KILN_OK;
+    kiln_status rc = sql_edits_apply(&session, &edits, &tree, KILN_OK);
+
+    if (rc == KILN_OK)
+        rc = sql_tree_print(&session, &tree);
+    if (rc == KILN_INTERNAL || (rc == KILN_OK && !sql_tree_is_its_text(tree))) {
+        (void)fprintf(stderr, "the edited tree is not its text: %s\n", tree->text);
+        abort();
+    }
+    sql_tree_release(tree);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -60,6 +83,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         spans_check(tree);
         if (!tree->is_whole && sqlite_compiles(text))
             abort();
+        if (tree->is_whole)
+            edits_check(tree);
         (void)sql_tree_hazards(tree, UINT32_MAX);
         (void)sql_tree_draws_for(tree, "a", false);
         sql_tree_release(tree);
