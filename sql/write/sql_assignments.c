@@ -197,9 +197,10 @@ query_write(struct compiler *compiler, const struct sql_node *part, char **text_
     if (part->kind == TREE_SET) {
         SQL_EACH_CHILD (assignment, part)
             SQL_TRY(assignment_add(compiler, assignment));
-    } else {
-        sqlite3_str_appendall(compiler->query, "SELECT NOT NOT ");
+    } else { /* as in a WHERE, an AND in a WHEN ends at its first false term */
+        sqlite3_str_appendall(compiler->query, "SELECT CASE WHEN ");
         SQL_TRY(operand_append(compiler, part->first));
+        sqlite3_str_appendall(compiler->query, " THEN 1 END");
     }
     sqlite3_str_appendf(compiler->query, " FROM %s AS %.*s",
                         sql_row_name(compiler->write->table, row), (int)compiler->row_name.size,
