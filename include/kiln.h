@@ -49,7 +49,7 @@ extern "C" {
 #endif
 
 #define KILN_VERSION_MAJOR 0
-#define KILN_VERSION_MINOR 4
+#define KILN_VERSION_MINOR 5
 #define KILN_VERSION_PATCH 0
 
 #ifndef KILN_API
@@ -108,7 +108,7 @@ typedef struct kiln_error {
  * included.  Borrowed until the thread's next call, which may change them even when it succeeds. */
 KILN_API const kiln_error *kiln_error_last(void);
 
-KILN_API const char *kiln_version(void); /* "0.4.0" */
+KILN_API const char *kiln_version(void); /* "0.5.0" */
 
 /* ---- database -------------------------------------------------------------------------------- */
 

@@ -31,7 +31,7 @@ type DB struct {
 	txs   map[*Tx]struct{}
 }
 
-// Version returns the version of the C library, such as "0.4.0".
+// Version returns the version of the C library, such as "0.5.0".
 func Version() string { return C.GoString(C.kiln_version()) }
 
 // Open opens the database in a directory, and recovers it after a crash. options may be nil.

@@ -19,7 +19,7 @@ export interface Fields {
     [name: string]: Element | undefined;
 }
 
-/** Of the shared library, such as "0.4.0". */
+/** Of the shared library, such as "0.5.0". */
 export const version: string;
 
 /** What the library refuses.  Arguments of the wrong kind are a TypeError or a RangeError. */

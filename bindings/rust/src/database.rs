@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::Arc;
 use std::{fmt, mem, ptr};
 
-/// Returns the version of the C library, such as `0.4.0`.
+/// Returns the version of the C library, such as `0.5.0`.
 pub fn version() -> &'static str {
     // SAFETY: the text is static.
     let version = unsafe { CStr::from_ptr(sys::kiln_version()) };
