@@ -24,6 +24,10 @@ static sqlite3_str *arguments;  /* of the parameters, each after a comma */
 static sqlite3_stmt *bound_row; /* 0, and then their values; NULL: there are none */
 static bool sorting;            /* the statement orders or groups */
 static bool descends; /* an index does; SQLite's own IN then overlooks the nulls of its column */
+static struct {
+    uint32_t table;
+    char column; /* 0: it is not the WHERE of an UPDATE */
+} assigned;
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
@@ -89,6 +93,15 @@ operand(char name)
     text(form <= 2 ? ")" : "");
 }
 
+/* SQLite runs a subquery at its first use, and so may see rows that the UPDATE has changed. */
+static uint32_t
+subquery_table(char name)
+{
+    const uint32_t table = below(2);
+
+    return assigned.column == name || assigned.column == 'j' ? 1 - assigned.table : table;
+}
+
 static void
 comparison(const char *alias)
 {
@@ -112,9 +125,11 @@ comparison(const char *alias)
         text(ONE_OF(" GLOB 'a*'", " LIKE 'a%'", " LIKE '%B'", " GLOB '1*'"));
     } else if (form <= 13 && !descends && below(2) == 0) {
         text(ONE_OF(" IN", " NOT IN"));
-        sqlite3_str_appendf(out, " (SELECT %c FROM t%u)", name == 'u' ? 'k' : name, below(2));
+        sqlite3_str_appendf(out, " (SELECT %c FROM t%u)", name == 'u' ? 'k' : name,
+                            subquery_table(name));
     } else if (form <= 13) {
-        sqlite3_str_appendf(out, " IN (SELECT %c FROM t%u WHERE j < 2)", name, below(2));
+        sqlite3_str_appendf(out, " IN (SELECT %c FROM t%u WHERE j < 2)", name,
+                            subquery_table(name));
     } else {
         text(ONE_OF(" IN (", " IN (", " NOT IN ("));
         for (uint32_t more = 1 + below(4); more > 0; more--) {
@@ -361,7 +376,10 @@ change(void)
         else
             value(name);
         text(" WHERE k % 4 = 1 AND ");
+        assigned.table = table;
+        assigned.column = name;
         condition("x");
+        assigned.column = 0;
     }
 }
 
