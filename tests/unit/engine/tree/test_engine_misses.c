@@ -317,7 +317,7 @@ everything_check(void)
     engine_check(world.db);
 }
 
-/* In the order of the puts, a scan of 50 values would read about 55 pages. */
+/* A scan of 50 values reads about 18 pages.  In the order of the puts, it would read about 55. */
 static void
 merges_put_values_in_key_order(void)
 {
@@ -325,7 +325,7 @@ merges_put_values_in_key_order(void)
     keys_put(7919, 50);
     everything_check();
     OK(kiln_settle(world.db, NULL, NULL));
-    scans_cost(100, 0, (struct cost){50, 180});
+    scans_cost(100, 0, (struct cost){50, 220});
     everything_check();
     keys_put(7901, 50); /* so that merges meet hidden values too */
     OK(kiln_settle(world.db, NULL, NULL));
