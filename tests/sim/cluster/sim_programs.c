@@ -67,7 +67,8 @@ sim_program_pump(void *context)
         program->doubt_at = sim->now + (sim->calm ? 40 * election_time(sim)
                                                   : sim_spread(&sim->random, election_time(sim) / 4,
                                                                20 * election_time(sim)));
-    if (program->doubt_at == 0 && host->writer_term != program->term)
+    /* Compaction may begin after the term has ended, and then waits behind that term's commits. */
+    if (program->doubt_at == 0 && (host->writer_term != program->term || program->term == 0))
         program->doubt_at = sim->now + sim_spread(&sim->random, 1, 4 * election_time(sim));
     if (program->doubt_at != 0 && sim->now >= program->doubt_at)
         return false;

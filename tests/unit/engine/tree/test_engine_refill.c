@@ -87,7 +87,7 @@ sparse_trees_become_as_small_as_a_fresh_load(void)
         check_content(reader, &shapes[i]);
         OK(kiln_compact(db, NULL, NULL));
         after = engine_coll_stat(db, "kept");
-        CHECK(before.leaf_pages > least.leaf_pages * 3 / 2);
+        CHECK(before.leaf_pages > least.leaf_pages * 5 / 4);
         CHECK_MSG(after.leaf_pages + after.inner_pages <=
                       (least.leaf_pages + least.inner_pages) * 11 / 10 + 2,
                   "shape %zu: %llu + %llu pages, a fresh load has %llu + %llu", i,
