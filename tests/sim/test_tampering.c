@@ -138,7 +138,8 @@ log_change(struct simdisk *disk, enum way way, struct ftk_random *random)
     REQUIRE(simdisk_poke(disk, SEGMENT, at, record, size));
 }
 
-static void
+/* False: the bit was in a checksum, so repairing those has undone the change. */
+static bool
 backup_change(struct simdisk *disk, struct ftk_random *random)
 {
     static uint8_t bytes[1 << 20];
@@ -146,6 +147,8 @@ backup_change(struct simdisk *disk, struct ftk_random *random)
 
     REQUIRE(simdisk_size(disk, BACKUP, &size) && size <= sizeof(bytes));
     REQUIRE(simdisk_peek(disk, BACKUP, 0, bytes, size));
+    const uint64_t before = ftk_checksum(bytes, size, 0);
+
     bit_flip(random, bytes, ftk_random_below(random, 2) ? MANIFEST_HEADER + HEADER_LOG_DIR : size);
     ftk_put_le64(bytes + MANIFEST_HEADER + HEADER_CHECKSUM,
                  ftk_checksum(bytes + MANIFEST_HEADER, HEADER_CHECKSUM, 0));
@@ -159,6 +162,7 @@ backup_change(struct simdisk *disk, struct ftk_random *random)
         ftk_put_le64(bytes + at + FRAME_CHECKSUM, checksum);
     }
     REQUIRE(simdisk_poke(disk, BACKUP, 0, bytes, size));
+    return ftk_checksum(bytes, size, 0) != before;
 }
 
 static ftk_status
@@ -195,7 +199,8 @@ change_try(enum way way, uint64_t number, struct ftk_random *random)
     ftk_status rc;
 
     if (way == BACKUP_BIT)
-        backup_change(disk, random);
+        while (!backup_change(disk, random))
+            printf(" (a change of a checksum is repeated)");
     else if (way >= LOG_BIT)
         log_change(disk, way, random);
     else if (way == HEADER_BIT)

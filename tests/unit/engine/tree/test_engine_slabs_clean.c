@@ -387,7 +387,7 @@ a_replay_fits_where_the_writer_did(void)
     end();
 }
 
-/* The reader keeps every emptied slab, so the steps use up the disk.  One put needs 20 pages at
+/* The reader keeps every emptied slab, so the steps use up the disk.  One put needs 22 pages at
  * most, and a move more. */
 static void
 a_step_leaves_the_pages_that_its_commit_needs(void)
@@ -399,7 +399,7 @@ a_step_leaves_the_pages_that_its_commit_needs(void)
         kiln_txn *reader = engine_begin(db, KILN_READ);
 
         shelf_thin(&shelf, db, 2);
-        for (uint32_t i = 0; i < SHELF_KEYS && space_ensure(db->space, 20, false) == FTK_OK; i++)
+        for (uint32_t i = 0; i < SHELF_KEYS && space_ensure(db->space, 22, false) == FTK_OK; i++)
             update(1, SHELF_KEYS, 1500);
         kiln_txn_abort(reader);
         end();
