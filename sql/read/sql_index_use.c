@@ -59,8 +59,9 @@ static struct template template_of(const struct sql_node *value)
     struct template found = {.hash = 0xcbf29ce484222325u};
 
     value = sql_node_bare(value);
-    if (value->count == 0 || is_plus(value) || value->kind == TREE_CAST ||
-        (value->kinds & (TREE_BIT(TREE_COLLATE) | TREE_BIT(TREE_QUERY))) != 0)
+    if (value->count == 0 || is_plus(value) || value->kind == TREE_CAST)
+        return (struct template){0};
+    if (sql_node_has(value, TREE_COLLATE) || sql_node_has(value, TREE_QUERY))
         return (struct template){0};
     SQL_EACH_NODE (at, value, ~TREE_BIT(TREE_PARENS)) {
         const uint64_t form = (uint64_t)at->count << 24 | (uint64_t)at->negated << 16 |
@@ -384,11 +385,12 @@ comparison_hint(struct hinter *hinter, const struct sql_node *comparison,
         SQL_TRY(operand_fits(hinter, expression, at, &fits));
     if (!fits)
         goto out;
+    const char *joiner = is_list ? " OR " : " AND ";
     sqlite3_str *text = sqlite3_str_new(NULL);
 
     hinter->hint_count += count;
     for (const struct sql_node *at = first; at != end; at = at->next) {
-        sqlite3_str_appendall(text, at == first ? "@0 AND (" : is_list ? " OR " : " AND ");
+        sqlite3_str_appendall(text, at == first ? "@0 AND (" : joiner);
         hint_write(hinter, &template, op_of(comparison, at, mirrored), at, text);
     }
     sqlite3_str_appendall(text, ")");

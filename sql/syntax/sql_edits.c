@@ -504,7 +504,8 @@ parameters_number(const struct sql_node *top, bool is_part, struct sql_edits *ed
         const bool is_numbered = at->name.text[0] == '?' && !is_anonymous;
         const bool is_next = !is_part && at->number == highest + 1;
         const bool is_repeated = at->number == 0 || (!is_anonymous && at->number <= highest);
-        const bool stays = is_numbered || is_next || (is_in_order && is_repeated);
+        const bool is_known = is_in_order && is_repeated; /* SQLite has met this name */
+        const bool stays = is_numbered || is_next || is_known;
 
         if (!stays)
             sql_edit_replace(edits, at, sqlite3_mprintf("?%u", at->number));
