@@ -154,6 +154,10 @@ enum client_mode {
 ftk_status client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
                       const struct ftk_span *words, size_t count, kiln_reply **reply_out);
 
+/* A *round* of a call plans and runs it with one map.  After round number `round`, from 0, has failed
+ * because of its map, wait until a newer map is likely.  Returns false if the call should give up. */
+bool client_round_wait(const struct client_call *call, uint32_t round);
+
 /* ---- replies ---- */
 
 /* Build the tree of one complete reply.  errors: FTK_CORRUPT, FTK_NOMEM. */

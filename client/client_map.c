@@ -2,7 +2,10 @@
 /* client/client_map.c -- the nodes that a client knows, and its cached map. */
 #include "client/client_internal.h"
 #include "client/client_snapshot.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
+
+enum { ROUNDS_MAX = 8, ROUND_PAUSE_NS = 10000000 };
 
 uint32_t
 client__node(kiln_client *client, struct ftk_span address)
@@ -319,4 +322,34 @@ client__map_expire(kiln_client *client)
     ftk_mutex_lock(&client->mutex);
     client->view_expired = true;
     ftk_mutex_unlock(&client->mutex);
+}
+
+/* Does the client know of a split that the call's map lacks? */
+static bool
+is_outgrown(const struct client_call *call)
+{
+    kiln_client *client = call->client;
+    bool outgrown;
+
+    if (call->map == NULL || !call->map->partitioned)
+        return false;
+    if (call->shares_snapshot) /* every round has the snapshot's map */
+        return false;
+    ftk_mutex_lock(&client->mutex);
+    outgrown =
+        client->view != NULL && client->view->map.partition_count > call->map->partition_count;
+    ftk_mutex_unlock(&client->mutex);
+    return outgrown;
+}
+
+/* A split is no failure, so it never ends a call.  PARTITIONS_MAX bounds those rounds. */
+bool
+client_round_wait(const struct client_call *call, uint32_t round)
+{
+    if (is_outgrown(call))
+        return true;
+    if (round >= ROUNDS_MAX)
+        return false;
+    ftk_clock_sleep_ns((uint64_t)round * ROUND_PAUSE_NS); /* a node's map may lag */
+    return true;
 }

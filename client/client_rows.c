@@ -9,11 +9,8 @@
 #include "client/client_cursor.h"
 #include "client/client_query.h"
 #include "client/client_snapshot.h"
-#include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "internal/kiln_client_frontend.h"
-
-enum { ROUNDS_MAX = 8, ROUND_PAUSE_NS = 10000000 };
 
 struct kiln_client_rows {
     struct client_call call; /* a merge keeps its map and its snapshot */
@@ -161,16 +158,15 @@ source_open(kiln_client_rows *rows, uint32_t pinned)
     FTK_TRY(client__map_take(call, UINT64_MAX));
     if (call->map->partitioned && pinned == PARTITION_NONE)
         FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
-    for (uint64_t round = 0; round <= ROUNDS_MAX; round++) {
+    for (uint32_t round = 0;; round++) {
         bool doubts_map = round == 0 && (call->map->partitioned || pinned != PARTITION_NONE);
 
         call->outdated = false;
         rc = source_try(rows, pinned);
         doubts_map = call->outdated || (doubts_map && client_map_may_cause(rc));
-        if (rc == FTK_OK || !doubts_map || round == ROUNDS_MAX)
+        if (rc == FTK_OK || !doubts_map || !client_round_wait(call, round))
             break;
         source_close(rows);
-        ftk_clock_sleep_ns(round * ROUND_PAUSE_NS); /* a node's map may lag */
         FTK_TRY(client__map_take(call, 0));
     }
 out:

@@ -14,14 +14,11 @@
 #include "client/client_stream.h"
 #include "client/sql/client_sql_page.h"
 #include "ftk/checksum.h"
-#include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "internal/kiln_client_frontend.h"
 #include "kiln_sql.h"
 
 enum {
-    ROUNDS_MAX = 8,
-    ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
     CALL_FLAGS = KILN_CLIENT_STALE | KILN_CLIENT_PARTITION | KILN_CLIENT_WRITE |
                  KILN_CLIENT_SNAPSHOT | CLIENT_SQL_TYPED,
 };
@@ -395,17 +392,18 @@ rounds_run(struct run *run, kiln_reply **reply_out)
     FTK_TRY(client__map_take(call, UINT64_MAX));
     if ((has_range || alters) && call->map->partitioned && run->pinned == PARTITION_NONE)
         FTK_TRY(client__map_take(call, alters ? 0 : CLIENT_SCHEMA_AGE_MS));
-    for (unsigned round = 1;; round++) {
+    for (uint32_t round = 0;; round++) {
         rc = round_run(run, reply_out);
         if (call->outdated)
             client__map_expire(call->client);
-        if (rc == FTK_OK || run->effect || round == ROUNDS_MAX ||
-            !(call->outdated || (run->doubts_map && round == 1)))
+        if (rc == FTK_OK || run->effect)
+            break;
+        const bool suspects_map = call->outdated || (run->doubts_map && round == 0);
+
+        if (!suspects_map || !client_round_wait(call, round))
             break;
         kiln_client_reply_free(*reply_out);
         *reply_out = NULL;
-        if (round > 1)
-            ftk_clock_sleep_ns(((uint64_t)ROUND_PAUSE_MS << (round - 2)) * 1000000);
         run->divider.lenient = true; /* the partition knows best whether a container exists */
         FTK_TRY(client__map_take(call, 0));
     }

@@ -7,7 +7,6 @@
 #include "client/client_snapshot.h"
 #include "client/sql/client_sql_internal.h"
 #include "client/sql/client_sql_switches.h"
-#include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "internal/kiln_client_frontend.h"
 
@@ -382,8 +381,6 @@ out:
     return rc;
 }
 
-enum { ROUNDS_MAX = 8, ROUND_PAUSE_NS = 10000000 };
-
 /* The text only reads.  An error that an old map may have caused is checked with a fresh one. */
 static ftk_status
 remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *arguments)
@@ -392,7 +389,7 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
     ftk_status rc;
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
-    for (uint64_t round = 0;; round++) {
+    for (uint32_t round = 0;; round++) {
         if (call->map->partitioned || round > 0)
             FTK_TRY(client__map_take(call, round > 0 ? 0 : CLIENT_SCHEMA_AGE_MS));
         if (!call->map->partitioned)
@@ -401,13 +398,10 @@ remote_open(kiln_client_cursor *cursor, const struct client_sql_arguments *argum
         rc = steps_open(cursor, arguments);
         if (rc != FTK_OK && call->needs_workspace)
             return whole_open(cursor, arguments, PARTITION_NONE, false);
-        if (rc == FTK_OK || round == ROUNDS_MAX)
-            break;
-        const bool suspects_map = round == 0 && client_map_may_cause(rc);
+        const bool suspects_map = call->outdated || (round == 0 && client_map_may_cause(rc));
 
-        if (!call->outdated && !suspects_map)
+        if (rc == FTK_OK || !suspects_map || !client_round_wait(call, round))
             break;
-        ftk_clock_sleep_ns(round * ROUND_PAUSE_NS); /* a node's map may lag */
     }
 out:
     return rc;

@@ -23,6 +23,7 @@ enum { NODES = 3, LINKS_MAX = 64, SCRIPT_MAX = 4, LOG_MAX = 4096, LINE_BYTES = 2
 #define CLOSE "close"               /* close the connection without a reply */
 #define SILENT "silent"             /* never reply */
 #define UNDONE "-EXISTS undone\r\n" /* the map gets this as the outcome of the change */
+#define SPLIT "-CLUSTERDOWN no\r\n" /* the map gets a second half of partition 1 */
 #define ONE "*1\r\n:1\r\n"
 #define TWO "*2\r\n:0\r\n:0\r\n"
 
@@ -38,7 +39,8 @@ static struct mock {
     const char *scripts[NODES][SCRIPT_MAX + 1]; /* replies to batches; the last one repeats */
     const char *probes[NODES];
     const char *greeting, *info;
-    bool late; /* a link that owes a reply sends TWO before its next one */
+    unsigned refusals; /* so many batches get WRONGPARTITION before the scripts apply */
+    bool late;         /* a link that owes a reply sends TWO before its next one */
     bool owes[LINKS_MAX];
     struct partition_map map;
     size_t count;
@@ -62,6 +64,25 @@ undone_store(const char *line)
 
     ftk_buffer_clear(&mock.map.schema);
     partition_schema_state_encode(&state, &mock.map.schema);
+}
+
+static void
+split_store(void)
+{
+    struct partition_map *map = &mock.map;
+
+    FTK_ASSERT(map->slots == NULL);
+    if (FTK_NEW(&map->slots) != FTK_OK ||
+        ftk_realloc((void **)&map->partitions, (NODES + 1) * sizeof(*map->partitions)) != FTK_OK)
+        abort();
+    for (uint32_t p = 0; p < NODES; p++) {
+        map->slots->shares[p] = (struct partition_share){NODES, p};
+        map->slots->generations[p] = map->generation;
+    }
+    map->slots->shares[1] = (struct partition_share){2 * NODES, 1};
+    map->slots->shares[NODES] = (struct partition_share){2 * NODES, 1 + NODES};
+    map->slots->generations[1] = map->slots->generations[NODES] = (uint32_t)++map->epoch;
+    map->partitions[map->partition_count++] = map->partitions[1];
 }
 
 static const char *
@@ -97,6 +118,12 @@ answer(int node, const char *line, struct ftk_buffer *scratch)
         return mock.probes[node];
     if (mock.count < LOG_MAX)
         snprintf(mock.log[mock.count++], LINE_BYTES, "%d %.190s", node, line);
+    if (mock.refusals > 0) {
+        mock.refusals--;
+        return "-WRONGPARTITION operation 1: no\r\n";
+    }
+    if (next != NULL && strcmp(next, SPLIT) == 0)
+        split_store();
     if (next != NULL && strcmp(next, UNDONE) == 0)
         undone_store(line);
     if (script[1] != NULL)
@@ -682,6 +709,24 @@ batch_with_an_effect_is_not_planned_again(void)
     end();
 }
 
+/* However many rounds a call has had, it follows a split.  Other refusals end it in the end. */
+static void
+split_does_not_end_a_call(void)
+{
+    size_t rounds;
+
+    begin();
+    mock.refusals = LOG_MAX;
+    CHECK_STATUS(RUN("GET p 1"), FTK_INVALID);
+    rounds = mock.count;
+    REQUIRE(rounds > 1 && rounds < LOG_MAX);
+    mock.refusals = (unsigned)rounds - 1;
+    SCRIPT(1, SPLIT, ONE);
+    CHECK_OK(RUN("GET p 1"));
+    CHECK_EQ(mock.count, rounds + 1);
+    end();
+}
+
 /* The late reply of an abandoned read must not pass for that of the next one. */
 static void
 abandoned_attempt_closes_its_connection(void)
@@ -874,7 +919,7 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(loader_sends_changes_of_records_one_part_at_a_time),
           TEST(writes_in_flight_have_different_client_names),
           TEST(nothing_changes_after_a_loader_has_failed),
-          TEST(batch_with_an_effect_is_not_planned_again),
+          TEST(batch_with_an_effect_is_not_planned_again), TEST(split_does_not_end_a_call),
           TEST(abandoned_attempt_closes_its_connection), TEST(alias_serves_only_its_own_node),
           TEST(node_that_refuses_every_connection_is_given_up),
           TEST(node_of_an_old_release_is_refused_with_the_remedy),
