@@ -383,10 +383,11 @@ ftk_name_kind(const char *name, bool is_folder)
 
     if (is_folder && has_value && name[0] != '.') /* page=index.html is data */
         return FTK_NAME_DATA;
-    if (is_listed(name, ".* _SUCCESS _metadata _common_metadata _temporary _started_* _committed_* "
-                        "*.crc *_$folder$ __MACOSX"))
+    if (is_listed(name, ".* _SUCCESS _metadata _common_metadata _temporary _started_*[0-9] "
+                        "_committed_*[0-9] *.crc *_$folder$ __MACOSX"))
         return FTK_NAME_MARKER;
-    if ((name[0] == '_' && !has_value) || is_listed(name, "*~ *.tmp *.crdownload *.part *.partial"))
+    if ((name[0] == '_' && !has_value) ||
+        is_listed(name, "*~ *.bak *.orig *.tmp *.crdownload *.part *.partial"))
         return FTK_NAME_OTHER;
     if (!is_folder &&
         is_listed(name, "README README.* CITATION CITATION.* "

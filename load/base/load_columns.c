@@ -315,11 +315,13 @@ input_columns_doubts_check(const struct input_columns *columns)
         if (type == KILN_DATETIME)
             return FTK_FAIL(FTK_INVALID,
                             "in some file, no date of '%.50s' shows whether the day or the month "
-                            "comes first; use --date-format dmy or mdy, or --type '%.50s:text'",
+                            "comes first; use --date-format dmy or mdy, or --type '%.50s:text'; "
+                            "that applies to every file of the load",
                             name, name);
         return FTK_FAIL(FTK_INVALID,
                         "in some file, no number of '%.50s' shows whether its marks group digits; "
-                        "use --decimal point or --decimal comma, or --type '%.50s:text'",
+                        "use --decimal point or --decimal comma, or --type '%.50s:text'; "
+                        "that applies to every file of the load",
                         name, name);
     }
     return FTK_OK;

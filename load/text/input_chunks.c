@@ -94,7 +94,8 @@ input__not_utf8(const struct load_input *input, char byte)
     return FTK_FAIL(FTK_INVALID, "the text is not UTF-8 (byte 0x%02x); %s", (uint8_t)byte,
                     input->decoder.marked
                         ? "its byte order mark says that it is, so correct the input there"
-                        : "name its --encoding, as iconv --list prints it");
+                        : "name its --encoding, as iconv --list prints it, in a load without "
+                          "UTF-8 files");
 }
 
 ftk_status

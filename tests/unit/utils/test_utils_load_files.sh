@@ -161,7 +161,8 @@ says out.txt '"b": "text", "d": "datetime", "n": "int"}, "files": 2, "count": 2'
 # ---- the same files are skipped in a folder, by a pattern and in an archive
 mkdir -p job/_temporary/0 job/.git job/_k=1
 for name in part-0.csv license.csv _k=1/part-1.csv _SUCCESS _committed_7 part-0.csv.crc .hidden.csv \
-    _temporary/0/part-2.csv .git/part-3.csv README.txt CHANGELOG paper.pdf part-4.csv.tmp _notes.csv; do
+    _temporary/0/part-2.csv .git/part-3.csv README.txt CHANGELOG paper.pdf part-4.csv.tmp _notes.csv \
+    part-0.csv.bak part-0.csv.orig _started_7 _committed_vacuum8; do
     printf 'name,n\n%s,1\n' "$name" >"job/$name"
 done
 tar -cf job.tar ./job
@@ -175,6 +176,23 @@ session_gives "$(names part-0.csv)" 'record load c job/part-0.csv job/part-0.csv
 session_gives "$(names part-4.csv.tmp _notes.csv)" "record load c 'job/*.tmp' 'job/_n*'"
 session_gives "$(names _notes.csv license.csv)" 'record load c job/_notes.csv job/license.csv'
 session_gives "$(names _notes.csv license.csv part-0.csv)" "record load c 'job/*.csv'"
+
+# ---- a file that only begins like a marker is not skipped silently
+mkdir orders
+printf 'name,n\na,1\n' | tee orders/a.csv >orders/_committed_orders.csv
+run 0 record load none c orders --dry-run
+grep -q 'note:.*_committed_orders' err.txt || fault "no note on _committed_orders.csv"
+
+# ---- the advice of an error does not spoil the other files
+mkdir mixed
+printf 'name,n\nM\303\274ller,1\n' >mixed/a.csv
+printf 'name,n\nM\374ller,2\n' >mixed/b.csv
+run 1 record load mixed.db c mixed
+grep -q 'b.csv.*in a load without UTF-8 files' err.txt || fault "no advice to load b.csv apart"
+run 0 record load mixed.db c mixed/b.csv --encoding windows-1252
+run 0 record load mixed.db c mixed
+run 0 record dump mixed.db c
+[ "$(grep -c '"Müller"' out.txt) $(wc -l <out.txt)" = '2 2' ] || fault "mixed encodings: $(cat out.txt)"
 
 # ---- these names only resemble skipped ones
 for name in k=a.crc/a.csv k=index.html/a.csv notice/a.csv site.md/a.csv notice.csv possums; do
