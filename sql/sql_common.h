@@ -31,6 +31,8 @@ struct sql_token sql_token_at(const char *at);
 /* Does the text have these two or more characters anywhere, in any case?  It is faster than
  * strcasestr for a statement. */
 bool sql_contains(const char *text, const char *word);
+/* Has it a quoted name with a dot? */
+bool sql_text_may_name_path(const char *text);
 
 static inline bool
 sql_is_digit(char byte)

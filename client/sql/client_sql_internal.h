@@ -297,9 +297,9 @@ ftk_status client_sql_views_create(struct client_sql *sql);
 /* Add hidden columns for the paths in JSON columns that the statement and the views name.  If they
  * name oid, add that too, as an alias of column number `key`; -1: the table has no such aliases. */
 ftk_status client_sql_hidden_add(struct remote_table *table, int key);
-/* May SQLite here give a name of the rowid another meaning than a database's session does?  Every
- * table has a rowid here, and nothing corrects its aliases (sql/rewrite/sql_rowids.h). */
-bool client_sql_may_misread_rowid(const struct client_sql *sql);
+/* May SQLite here give a name another meaning than a database's session does?  Every table has a
+ * rowid here, and nothing corrects its aliases or its paths (sql/rewrite/sql_hidden.h). */
+bool client_sql_may_misread_name(const struct client_sql *sql);
 
 /* ---- client_sql_pushdown.c: what may move to the partitions ---- */
 

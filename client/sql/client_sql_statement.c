@@ -181,9 +181,8 @@ original_compile(struct client_sql *sql)
         rc = checked(sql, sqlite3_prepare_v2(sql->sqlite, sql->text, -1, &sql->original, NULL));
         if (rc != FTK_OK && rc != FTK_INVALID)
             return rc;
-        if (sql->wanted[0] == 0 && client_sql_may_misread_rowid(sql))
-            return client_sql_decline(
-                sql, "a rowid beside a WITHOUT ROWID table, or a bare one in a join");
+        if (sql->wanted[0] == 0 && client_sql_may_misread_name(sql))
+            return client_sql_decline(sql, "a rowid or a JSON path whose name is ambiguous");
         if (sql->wanted[0] == 0 && may_name_omitted_column(sql))
             return client_sql_decline(sql, "a column beyond the limit of a table");
         if (rc == FTK_OK)

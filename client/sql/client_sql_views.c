@@ -60,24 +60,17 @@ client_sql_views_create(struct client_sql *sql)
 
 /* Does the name continue that of an untyped column?  The node knows whether that has documents. */
 static bool
-is_new_path(const struct remote_table *table, const char *name)
+may_be_path(const struct remote_table *table, const char *name)
 {
-    const char *paths = (const char *)table->paths.bytes;
-    bool continues = false;
-
-    for (size_t at = 0; at < table->paths.size; at += strlen(paths + at) + 1)
-        if (sqlite3_stricmp(name, paths + at) == 0)
-            return false;
     for (uint32_t i = 0; i < table->column_count; i++) {
-        int size = (int)strlen(table->columns[i].name);
+        const struct remote_column *column = &table->columns[i];
+        const int size = (int)strlen(column->name);
 
-        if (sqlite3_strnicmp(name, table->columns[i].name, size) != 0)
-            continue;
-        if (name[size] == 0)
-            return false;
-        continues |= name[size] == '.' && table->columns[i].type == 0;
+        if (column->type == 0 && sqlite3_strnicmp(name, column->name, size) == 0 &&
+            name[size] == '.')
+            return true;
     }
-    return continues;
+    return false;
 }
 
 static bool
@@ -87,6 +80,17 @@ has_column(const struct remote_table *table, const char *name)
         if (sqlite3_stricmp(name, table->columns[i].name) == 0)
             return true;
     return false;
+}
+
+static bool
+is_new_path(const struct remote_table *table, const char *name)
+{
+    const char *paths = (const char *)table->paths.bytes;
+
+    for (size_t at = 0; at < table->paths.size; at += strlen(paths + at) + 1)
+        if (sqlite3_stricmp(name, paths + at) == 0)
+            return false;
+    return may_be_path(table, name) && !has_column(table, name);
 }
 
 static void
@@ -149,7 +153,7 @@ out:
     return rc;
 }
 
-/* ---- names of the rowid ---- */
+/* ---- names that a hidden column may capture ---- */
 
 static bool
 lacks_rowid(const struct remote_table *table)
@@ -190,11 +194,35 @@ may_capture(const struct remote_table *table, const struct sql_node *root,
     return false;
 }
 
+/* Does the node name a path of one table, and also a result or a column of another table? */
+static bool
+rivals_path(const struct client_sql *sql, const struct sql_node *node)
+{
+    bool is_path = false, is_declared = false;
+    char name[SQL_NAME_BYTES];
+
+    if (node->name.kind != SQL_QUOTED || !sql_token_name(node->name, name))
+        return false;
+    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        if (may_be_path(table, name))
+            is_path = true;
+        else if (has_column(table, name))
+            is_declared = true;
+    }
+    switch (node->kind) {
+    case TREE_RESULT: return is_path && !sql_result_repeats_name(node);
+    case TREE_COLUMN: return is_path && is_declared && node->qualifier.size == 0;
+    default: /* a list of a view's or a WITH table's columns */ return is_path;
+    }
+}
+
 static bool
 tree_may_misread(const struct client_sql *sql, const struct sql_node *root)
 {
-    SQL_EACH_NODE (at, root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME)) {
-        if (!sql_token_names_rowid(at->name))
+    SQL_EACH_NODE (at, root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME) | TREE_BIT(TREE_RESULT)) {
+        if (rivals_path(sql, at))
+            return true;
+        if (at->kind == TREE_RESULT || !sql_token_names_rowid(at->name))
             continue;
         for (const struct remote_table *table = sql->tables; table != NULL; table = table->next)
             if (table->rowid != NULL && may_capture(table, root, at))
@@ -204,13 +232,16 @@ tree_may_misread(const struct client_sql *sql, const struct sql_node *root)
 }
 
 bool
-client_sql_may_misread_rowid(const struct client_sql *sql)
+client_sql_may_misread_name(const struct client_sql *sql)
 {
     const char *texts = (const char *)sql->texts.bytes;
     bool may = false;
 
     for (size_t at = 0; at < sql->texts.size && !may; at += strlen(texts + at) + 1) {
-        if (!sql_contains(texts + at, "oid") && !sql_contains(texts + at, "rowid"))
+        const bool may_name_rowid =
+            sql_contains(texts + at, "oid") || sql_contains(texts + at, "rowid");
+
+        if (!may_name_rowid && !sql_text_may_name_path(texts + at))
             continue;
         struct sql_tree *tree = sql_tree_try(NULL, texts + at);
 

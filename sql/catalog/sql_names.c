@@ -223,24 +223,13 @@ paths_note(struct sql_table *table, const char *text)
     return found;
 }
 
-static bool
-may_name_path(const char *text)
-{
-    if (strpbrk(text, "\"`[") == NULL)
-        return false;
-    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
-        if (at.kind == SQL_QUOTED && at.text[0] != '\'' && memchr(at.text, '.', at.size) != NULL)
-            return true;
-    return false;
-}
-
 bool
 sql_paths_note(kiln_sql *sql, const char *text)
 {
     const struct sql_table *previous = NULL;
     bool found = false;
 
-    if (!may_name_path(text))
+    if (!sql_text_may_name_path(text))
         return false;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         struct sql_table *table = sql_table_of_token(sql, at);
@@ -258,7 +247,7 @@ sql_paths_expect(kiln_sql *sql, const char *text)
 {
     kiln_status rc = KILN_OK;
 
-    if (!may_name_path(text))
+    if (!sql_text_may_name_path(text))
         return KILN_OK;
     for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at)) {
         struct sql_table *table = sql_table_of_token(sql, at);

@@ -17,9 +17,9 @@
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_first_rows.h"
 #include "sql/rewrite/sql_flatten.h"
+#include "sql/rewrite/sql_hidden.h"
 #include "sql/rewrite/sql_joins.h"
 #include "sql/rewrite/sql_partial.h"
-#include "sql/rewrite/sql_rowids.h"
 
 struct compiler {
     kiln_sql *sql;
@@ -64,7 +64,7 @@ sql_names_correct(struct sql_tracer *tracer)
 
     if (tracer->sources.sql->owns_sqlite)
         SQL_TRY(sql_tables_correct(tracer));
-    SQL_TRY(sql_rowids_correct(tracer));
+    SQL_TRY(sql_hidden_correct(tracer));
     if (is_short(tracer->sources.tree))
         rc = sql_stars_drop(tracer);
 out:

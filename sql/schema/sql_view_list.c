@@ -9,9 +9,9 @@
  */
 #include "sql/resolve/sql_varying.h"
 #include "sql/rewrite/sql_flatten.h"
+#include "sql/rewrite/sql_hidden.h"
 #include "sql/rewrite/sql_partial.h"
 #include "sql/rewrite/sql_rewrite.h"
-#include "sql/rewrite/sql_rowids.h"
 #include "sql/sql_schema_internal.h"
 
 static void
@@ -171,7 +171,7 @@ copy_correct(kiln_sql *sql, const struct sql_object *view, struct sql_tracer *tr
     kiln_status rc;
 
     SQL_TRY(sql_view_begin(sql, view, tracer));
-    SQL_TRY(sql_rowids_correct(tracer));
+    SQL_TRY(sql_hidden_correct(tracer));
     SQL_TRY(sql_partial_correct(tracer));
     SQL_TRY(sql_varying_correct(tracer));
     rc = sql_comparisons_correct(tracer, false);

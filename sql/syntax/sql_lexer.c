@@ -80,6 +80,17 @@ sql_contains(const char *text, const char *word)
 }
 
 bool
+sql_text_may_name_path(const char *text)
+{
+    if (strpbrk(text, "\"`[") == NULL)
+        return false;
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.kind == SQL_QUOTED && at.text[0] != '\'' && memchr(at.text, '.', at.size) != NULL)
+            return true;
+    return false;
+}
+
+bool
 sql_token_among(struct sql_token token, const char *const *words)
 {
     if (token.kind != SQL_WORD)

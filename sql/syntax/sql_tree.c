@@ -274,6 +274,15 @@ sql_result_named(const struct sql_node *select, struct sql_token name)
     return result;
 }
 
+bool
+sql_result_repeats_name(const struct sql_node *result)
+{
+    SQL_EACH_NODE (at, result, TREE_BIT(TREE_COLUMN))
+        if (sql_tokens_name_alike(at->name, result->name))
+            return true;
+    return false;
+}
+
 struct sql_token
 sql_source_name(const struct sql_node *source)
 {

@@ -334,6 +334,8 @@ const struct sql_node *sql_conjunct_next(const struct sql_node *all, const struc
 const struct sql_node *sql_query_select(const struct sql_node *query);
 /* The RESULT of a SELECT that has this alias; NULL: none has. */
 const struct sql_node *sql_result_named(const struct sql_node *select, struct sql_token name);
+/* Does the value of a RESULT use a column with the name of its own alias, as in lower(a) AS a? */
+bool sql_result_repeats_name(const struct sql_node *result);
 /* The alias of a SOURCE, or else its name. */
 struct sql_token sql_source_name(const struct sql_node *source);
 /* Has a FROM, UPDATE or DELETE at or below `top` a table with this name or alias? */

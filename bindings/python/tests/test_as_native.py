@@ -60,6 +60,19 @@ UPDATES = [f"UPDATE {table} SET {values} FROM (SELECT 1 AS n UNION SELECT 2) WHE
                           "v = sum(n) OVER ()", "v = (SELECT sum(n))")
            for condition in ("0", "doc = 99", "doc = 30 AND n > 2",
                              "doc IN (20, 30) AND v % 4 = 2")]
+DOCUMENTS = ["CREATE TABLE docs(id INTEGER PRIMARY KEY, v INTEGER, meta JSON)",
+             'CREATE TABLE flat(id INTEGER PRIMARY KEY, "meta.v" INTEGER)',
+             'CREATE VIEW counted AS SELECT v AS "meta.v", count(*) FROM docs GROUP BY "meta.v"',
+             """INSERT INTO docs VALUES (1, 6, '{"v":1}'), (2, 5, '{"v":1}')""",
+             "INSERT INTO flat VALUES (1, 5)"]
+RIVALS_OF_PATHS = [
+    'SELECT v AS "meta.v", count(*) FROM docs GROUP BY "meta.v"',
+    'SELECT v AS "meta.v" FROM docs WHERE "meta.v" = 5',
+    'SELECT v AS "meta.v" FROM docs ORDER BY +"meta.v" LIMIT 1',
+    'SELECT id, count(*) AS "meta.n" FROM docs GROUP BY id HAVING "meta.n" > 0',
+    'SELECT docs.id FROM docs JOIN flat ON "meta.v" = v',
+    'WITH w("meta.v") AS (SELECT 5) SELECT id FROM docs, w WHERE v = "meta.v"',
+    "SELECT * FROM counted"]
 TRIGGERS = [
     "CREATE TRIGGER a BEFORE INSERT ON keyed BEGIN INSERT INTO log VALUES (-1); END",
     "CREATE TRIGGER b AFTER UPDATE ON clustered BEGIN INSERT INTO log VALUES (new.v); "
@@ -117,6 +130,9 @@ class AsNative(OneNode):
         self.compare(self.filled(kiln.dbapi, "db"),
                      spelled(ONE_TABLE + SUBQUERIES + JOINS) + OTHERS)
 
+    def test_names_that_resemble_paths(self) -> None:
+        self.compare(self.filled(kiln.dbapi, "db", DOCUMENTS), RIVALS_OF_PATHS, DOCUMENTS)
+
     def test_aggregates_in_an_update(self) -> None:
         self.compare(self.filled(kiln.dbapi, "db"),
                      UPDATES + [text + " RETURNING v" for text in UPDATES])
@@ -129,8 +145,9 @@ class AsNative(OneNode):
         url = f"kiln://{self.address}/parts"
         self.database(url, 3)
         db = self.enterContext(contextlib.closing(kiln.dbapi.connect(url, isolation_level=None)))
-        for text in *SCHEMA, *ROWS:
+        for text in *SCHEMA, *ROWS, *DOCUMENTS:
             db.execute(text)
+        self.compare(db, RIVALS_OF_PATHS, DOCUMENTS)
         self.compare(db, spelled(SUBQUERIES[:2] + JOINS[:2], ["oid"]) + OTHERS + UPDATES[:28])
         self.assertEqual(len(set(db.execute("SELECT kiln$record FROM clustered"))), 2)
 

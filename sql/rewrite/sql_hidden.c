@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sql/rewrite/sql_rowids.c -- see sql/rewrite/sql_rowids.h. */
-#include "sql/rewrite/sql_rowids.h"
+/* sql/rewrite/sql_hidden.c -- see sql/rewrite/sql_hidden.h. */
+#include "sql/rewrite/sql_hidden.h"
 
 #define SOURCE_ALIAS "kiln$source%u"
 
-/* What a source has under one of the three names. */
-enum meaning { NOTHING, ROWID, ALIAS, DECLARED };
+/* What a source has under a name. */
+enum meaning { NOTHING, ROWID, ALIAS, PATH, DECLARED };
 
 struct corrector {
     struct sql_tracer *tracer;
@@ -18,6 +18,7 @@ struct search {
     const struct sql_node *column;
     uint32_t rowids; /* the aliases count too */
     bool has_alias;
+    bool has_path;
     uint32_t declared_count;
     const struct sql_source *declared;
 };
@@ -74,13 +75,16 @@ other_has_rowid(kiln_sql *sql, const struct sql_source *source)
 }
 
 static enum meaning
-table_meaning(const struct sql_table *table, const char *name)
+table_meaning(const struct sql_table *table, const char *name, bool names_rowid)
 {
     const int column = sql_column_find(table, name);
+    const bool is_shown = column >= 0 && !table->columns[column].hidden;
 
+    if (!is_shown && sql_path_owner(table, name) >= 0)
+        return PATH;
     if (column >= 0)
         return table->columns[column].alias ? ALIAS : DECLARED;
-    return table->without_rowid ? NOTHING : ROWID;
+    return names_rowid && !table->without_rowid ? ROWID : NOTHING;
 }
 
 static kiln_status
@@ -88,20 +92,22 @@ meaning_find(struct corrector *corrector, const struct sql_source *source, struc
              enum meaning *meaning_out)
 {
     kiln_sql *sql = corrector->tracer->sources.sql;
+    const bool names_rowid = sql_token_names_rowid(token);
     struct sql_origins origins;
     char name[SQL_NAME_BYTES];
     kiln_status rc;
 
     *meaning_out = NOTHING;
-    (void)sql_token_name(token, name);
+    if (!sql_token_name(token, name))
+        return KILN_OK;
     if (sql_source_is_own(sql, source)) {
         SQL_TRY(sql_table_load(source->table));
-        *meaning_out = table_meaning(source->table, name);
+        *meaning_out = table_meaning(source->table, name, names_rowid);
     } else {
         SQL_TRY(sql_origins_of_source(corrector->tracer, source, &origins));
         if (sql_origins_named(origins, name) != NULL)
             *meaning_out = DECLARED;
-        else if (other_has_rowid(sql, source))
+        else if (names_rowid && other_has_rowid(sql, source))
             *meaning_out = ROWID;
     }
     if (*meaning_out != DECLARED && is_nested(source->node))
@@ -136,6 +142,7 @@ scope_search(struct corrector *corrector, const struct sql_node *scope, struct s
         SQL_TRY(meaning_find(corrector, at, search->column->name, &meaning));
         search->rowids += meaning == ROWID || meaning == ALIAS;
         search->has_alias |= meaning == ALIAS;
+        search->has_path |= meaning == PATH;
         if (meaning != DECLARED)
             continue;
         if (search->declared == NULL || !is_merged_left(at->node, search->column->name)) {
@@ -245,7 +252,7 @@ orders_by_result(const struct sql_node *column)
 }
 
 static kiln_status
-column_correct(struct corrector *corrector, const struct sql_node *column)
+rowid_correct(struct corrector *corrector, const struct sql_node *column)
 {
     struct search search = {.column = column};
     kiln_status rc = KILN_OK;
@@ -263,6 +270,41 @@ column_correct(struct corrector *corrector, const struct sql_node *column)
     }
     if (search.has_alias)
         rc = ambiguity_fail(corrector, column->name);
+out:
+    return rc;
+}
+
+static bool
+may_be_path(const struct sql_node *column)
+{
+    if (column->kind != TREE_COLUMN || column->qualifier.size > 0)
+        return false;
+    return column->name.kind == SQL_QUOTED &&
+           memchr(column->name.text, '.', column->name.size) != NULL;
+}
+
+static kiln_status
+path_correct(struct corrector *corrector, const struct sql_node *column)
+{
+    struct search search = {.column = column};
+    kiln_status rc = KILN_OK;
+
+    for (const struct sql_node *scope = column; (scope = sql_scope_of(scope)) != NULL;) {
+        const struct sql_node *result = sql_scope_alias(scope, column);
+        const bool has_result = result != NULL && !sql_result_repeats_name(result);
+        const bool has_inner_path = search.has_path;
+
+        SQL_TRY(scope_search(corrector, scope, &search));
+        if (search.declared == NULL && !has_result)
+            continue;
+        if (!search.has_path)
+            return KILN_OK;
+        if (has_inner_path)
+            return ambiguity_fail(corrector, column->name);
+        if (search.declared != NULL)
+            return column_qualify(corrector, &search);
+        return result_substitute(corrector, column, result);
+    }
 out:
     return rc;
 }
@@ -293,24 +335,28 @@ out:
 }
 
 kiln_status
-sql_rowids_correct(struct sql_tracer *tracer)
+sql_hidden_correct(struct sql_tracer *tracer)
 {
     struct corrector corrector = {.tracer = tracer};
     const struct sql_sources *sources = &tracer->sources;
     kiln_status rc = KILN_OK;
 
-    if (sources->count < 2 || !sources->tree->is_whole)
+    if (sources->count == 0 || !sources->tree->is_whole)
+        return rc;
+    if (sources->count == 1 && !sql_text_may_name_path(sources->tree->text))
         return rc;
     corrector.has_new_alias = sql_alloc(sources->count * sizeof(bool));
     if (corrector.has_new_alias == NULL)
         return sql_no_memory(sources->sql);
     SQL_EACH_NODE (at, sources->tree->root, TREE_BIT(TREE_COLUMN) | TREE_BIT(TREE_NAME)) {
-        if (!is_bare_rowid(at))
+        if (may_be_path(at) && !orders_by_result(at))
+            SQL_TRY(path_correct(&corrector, at));
+        if (sources->count == 1 || !is_bare_rowid(at))
             continue;
         if (at->parent->kind == TREE_USING)
             SQL_TRY(using_check(&corrector, at));
         else if (at->kind == TREE_COLUMN && !orders_by_result(at))
-            SQL_TRY(column_correct(&corrector, at));
+            SQL_TRY(rowid_correct(&corrector, at));
     }
 out:
     sqlite3_free(corrector.has_new_alias);
