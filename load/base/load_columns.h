@@ -30,6 +30,7 @@ struct input_binding {
     bool is_fixed;    /* a value is converted to `type` or refused */
     bool is_declared; /* by the user, in this load */
     bool is_widened;  /* to any, from an inferred type */
+    bool is_unused;   /* only other containers had the field before */
     bool is_new, is_converted, is_local;
 };
 

@@ -46,7 +46,9 @@ static bool
 is_first(const struct load_target *target, const struct input_binding *binding)
 {
     FTK_ASSERT(binding->type == KILN_DATETIME);
-    return binding->is_new || binding->is_converted || target->is_empty;
+    if (binding->is_new || binding->is_unused)
+        return true;
+    return binding->is_converted || target->is_empty;
 }
 
 ftk_status

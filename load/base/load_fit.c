@@ -790,6 +790,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
         FTK_TRY(top_separate(fit, &choice));
     const kiln_type before = choice.column.type;
     const bool had_values = !is_placeholder(&choice.column) && !target->is_empty;
+    const bool is_unused = fit->is_listed && !is_own(&choice) && !is_top(fit, &choice);
 
     choice.has_integers =
         (own->flags & INPUT_COLUMN_LATE) == 0 && !choice.is_preferred &&
@@ -815,6 +816,7 @@ column_fit(struct fit *fit, const struct input_column *own, struct input_binding
                                .is_fixed = (choice.column.flags & KILN_COLUMN_DECLARED) != 0 ||
                                            choice.all.declared || !target->creates,
                                .is_declared = choice.all.declared,
+                               .is_unused = is_unused,
                                .is_new = choice.is_new,
                                .is_converted = is_converted,
                                .is_local = choice.field.container != 0};

@@ -27,7 +27,7 @@ INNER = ["SELECT * FROM a", "SELECT * FROM b WHERE n > 1", "SELECT id, n, s FROM
          "SELECT id, n, json_extract('[[1]]', '$[' || (id - id) || ']') AS s FROM a",
          "SELECT max(id) AS id, n, min(t) AS s FROM a GROUP BY n",
          "SELECT * FROM a ORDER BY id DESC LIMIT 3", "SELECT id, n, s FROM first WHERE id <> 2",
-         "SELECT id, n, s FROM a WHERE s IN words"]
+         "SELECT id, n, s FROM a WHERE +s IN words"]  # without the +, SQLite 3.40 loses rows
 OUTER = ["SELECT * FROM {v}", "SELECT min(n) FROM {v}", "SELECT s, N FROM {v} WHERE n >= ?",
          "SELECT id AS n FROM {v} ORDER BY n DESC LIMIT 2",
          "SELECT id FROM {v} ORDER BY n, id LIMIT 2",

@@ -374,7 +374,8 @@ def mixed_answers(client, name):
     rows = ask(client, f"SELECT {name}, {name} = '{DAY}', {name} = '7', {name} > 8 "
                "FROM t ORDER BY n")
     column = client.sql(f"SELECT {name} FROM t ORDER BY n").to_arrow_table()[0]
-    return rows, column.null_count == len(column) or (str(column.type), column.to_pylist())
+    kind = str(column.type).removeprefix("large_")  # the width of offsets changes no value
+    return rows, column.null_count == len(column) or (kind, column.to_pylist())
 
 
 def mixed_check(draw, way, parts, forms, answers):

@@ -277,6 +277,14 @@ class Reading(Case):
             selected = run("sql", "db", "SELECT * FROM t", "--parquet").stdout
             self.assertEqual(pq.read_table(io.BytesIO(selected)), dumped())
 
+    def test_a_later_column_of_dates_ignores_another_table(self):
+        Path("a.csv").write_text("n\n1\n")
+        Path("b.csv").write_text("n,day\n2,2024-03-26\n")
+        run("record", "load", "db", "other", "b.csv")
+        load("a.csv")
+        load("b.csv")
+        self.assertEqual(dumped().schema.types, [pa.int64(), pa.date32()])
+
     def test_json_without_an_arrow_type_leaves_as_text(self):
         rows = [{"labels": {}, "shape": {"points": [[0.5, 1.5]]}, "n": 1},
                 {"labels": {}, "shape": {"points": [[[0.5, 1.5]]]}, "n": {"a": "x"}}]
