@@ -20,7 +20,7 @@ missed=0
 # said PATCH WORD -- the rest of the line "WORD: ..."
 said() { sed -n "s/^$2: //p" "$1" | head -n 1; }
 
-# The copy is built already: only what a patch changes is compiled again.
+# The copy is built already, with the flags of build_worlds.sh: only what a patch changes is compiled again.
 copy_tree() {
     mkdir -p "$copy/build/sched" || return
     (cd "$KILN_SRC" && cp -a Makefile mk packaging include ftk cache rfl engine "$copy/") || return
@@ -34,8 +34,8 @@ build_one() {
     local patch=$1 program=build/sched/tests/schedules/world_$2 status=0
     (cd "$copy" && patch -p1 --fuzz=0 --quiet --no-backup-if-mismatch <"$patch") ||
         { echo "$(basename "$patch"): does not apply"; return 1; }
-    env -u MAKEFLAGS -u MAKELEVEL make -C "$copy" --no-print-directory -j"${KILN_JOBS:-2}" SCHEDULE=1 CC=gcc BUILD=build/sched \
-        "$program" >"$copy/log" 2>&1 || { echo "$(basename "$patch"): does not build"; tail -n 20 "$copy/log"; status=1; }
+    env -u MAKEFLAGS -u MAKELEVEL make -C "$copy" --no-print-directory -j"${KILN_JOBS:-2}" SCHEDULE=1 CC=gcc OPT='-O1 -g1' \
+        BUILD=build/sched "$program" >"$copy/log" 2>&1 || { echo "$(basename "$patch"): does not build"; tail -n 20 "$copy/log"; status=1; }
     (cd "$copy" && patch -p1 -R --quiet --no-backup-if-mismatch <"$patch") || status=1
     return "$status"
 }
