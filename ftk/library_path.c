@@ -3,28 +3,36 @@
 #include "ftk/library_path.h"
 
 #include <dlfcn.h>
-#include <link.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <unistd.h>
 
 #include "ftk/fork.h"
 
 static char own_path[PATH_MAX]; /* absolute, or empty */
 
-/* The loader's path may be relative, so it is resolved before the program can change directory.
- * The link map has no name for a program, whereas dladdr would return its first argument. */
+/* For a program, dladdr returns its first argument, which need not be its path. */
+static bool
+is_program(const Dl_info *object)
+{
+    const void *headers = (const void *)getauxval(AT_PHDR); /* NOLINT(performance-no-int-to-ptr) */
+    Dl_info program;
+
+    return dladdr(headers, &program) == 0 || program.dli_fbase == object->dli_fbase;
+}
+
+/* The loader's path may be relative, so it is resolved before the program can change directory. */
 FTK_AT_LOAD
 own_path_resolve(void)
 {
     char current[PATH_MAX];
-    void *found = NULL;
     Dl_info info;
     int size = 0;
 
-    if (dladdr1(own_path, &info, &found, RTLD_DL_LINKMAP) == 0)
+    if (dladdr(own_path, &info) == 0 || is_program(&info))
         return;
-    const char *name = ((const struct link_map *)found)->l_name;
+    const char *name = info.dli_fname;
 
     if (name[0] == '/')
         size = snprintf(own_path, sizeof(own_path), "%s", name);

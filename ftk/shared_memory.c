@@ -232,7 +232,7 @@ ftk_shared_memory_create(struct ftk_shared_memory *memory, struct ftk_file *mode
         return FTK_FAIL_OS(FTK_NOSPACE, errno,
                            "sharing on this file system needs a writable " ROOT ": %s",
                            ftk__errno_text(errno));
-    (void)chmod(directory.text, ACCESSPERMS & ~(S_IRGRP | S_IROTH)); /* rules 1 and 2 */
+    (void)chmod(directory.text, 0777 & ~(S_IRGRP | S_IROTH)); /* rules 1 and 2 */
     rc = ftk_file_open(disk, file_path(address).text, flags, &memory->file);
     if (rc != FTK_OK) {
         (void)rmdir(directory.text);
@@ -380,7 +380,7 @@ everyone_admit(const struct ftk_dir *dir, const char *name)
     if (fd < 0)
         return;
     if (fstat(fd, &about) == 0 && S_ISSOCK(about.st_mode))
-        (void)chmod(descriptor_path(fd).text, DEFFILEMODE);
+        (void)chmod(descriptor_path(fd).text, 0666);
     (void)close(fd);
 }
 

@@ -73,6 +73,10 @@ program_has_other_copy(void)
     return exported != NULL && (shared == NULL || dlsym(shared, name) != exported);
 }
 
+#ifndef RTLD_DEEPBIND /* musl */
+#define RTLD_DEEPBIND 0
+#endif
+
 /* RTLD_DEEPBIND keeps the library's internal calls out of the program's copy, whose structs may
  * differ.  Sanitizers refuse that flag, so it is set only where it is needed. */
 static void

@@ -11,6 +11,8 @@ ifneq (,$(findstring clang,$(shell $(CC) --version 2>/dev/null)))
 COMPILER_MIN := 22
 # Without DEBUG, a function that only FTK_DEBUG_ASSERT calls appears in sizeof alone.
 WARN_C    += -Wno-unneeded-internal-declaration
+# Integer constants are enums, also where they scale a double.
+WARN_C    += -Wno-enum-float-conversion
 else
 COMPILER_MIN := 16
 # Otherwise {0} clears only the first member of a union, and no padding.  clang clears both.

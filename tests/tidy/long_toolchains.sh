@@ -51,6 +51,8 @@ for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h zstd.h zstd_errors.h zdi
     ln -s "/usr/include/$name" "$work/include/"
 done
 cp -rs /usr/include/openssl "/usr/include/$arch/openssl" "$work/include/"
+# Before 1.2.5, musl declares basename() there, which in C23 takes no argument.
+grep -v 'basename();' "/usr/include/${arch%-gnu}-musl/string.h" >"$work/include/string.h"
 export REALGCC=gcc # instead of Debian's
 musl=(musl-gcc -isystem "$work/include")
 
