@@ -4,23 +4,16 @@
 
 const assert = require('node:assert/strict');
 const {execFileSync} = require('node:child_process');
-const {once} = require('node:events');
 const {copyFileSync, mkdtempSync, rmSync, writeFileSync} = require('node:fs');
-const {createServer} = require('node:net');
 const {tmpdir} = require('node:os');
 const {dirname, join} = require('node:path');
 const test = require('node:test');
 const kiln = require('kiln');
+const {freeAddress} = require('./node_support.js');
 
 const timeoutMs = 120000;
 
-async function freeAddresses(count) {
-    const servers = Array.from({length: count}, () => createServer().listen(0, '127.0.0.1'));
-    await Promise.all(servers.map((server) => once(server, 'listening')));
-    const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
-    await Promise.all(servers.map((server) => once(server.close(), 'close')));
-    return addresses;
-}
+const freeAddresses = (count) => Promise.all(Array.from({length: count}, freeAddress));
 
 async function cluster(context, count, electionMs = 2000, shared = false) {
     const folder = mkdtempSync(join(tmpdir(), 'kiln-')), addresses = await freeAddresses(count);

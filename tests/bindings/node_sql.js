@@ -6,12 +6,12 @@ const assert = require('node:assert/strict');
 const {execFileSync} = require('node:child_process');
 const {once} = require('node:events');
 const {mkdtempSync, rmSync} = require('node:fs');
-const {createServer} = require('node:net');
 const {tmpdir} = require('node:os');
 const {join} = require('node:path');
 const {test} = require('node:test');
 const {Worker} = require('node:worker_threads');
 const kiln = require('kiln');
+const {freeAddress} = require('./node_support.js');
 
 const COUNTING = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)';
 const ENDLESS = `${COUNTING} SELECT count(*) FROM n`;
@@ -209,10 +209,7 @@ test('sqlAsync writes off the event loop, and a synchronous writer follows it', 
 }));
 
 test('a replicated database', async (context) => {
-    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), probe = createServer();
-    await once(probe.listen(0, '127.0.0.1'), 'listening');
-    const listen = `127.0.0.1:${probe.address().port}`;
-    await once(probe.close(), 'close');
+    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), listen = await freeAddress();
     const node = kiln.openNode(join(folder, 'node'), {listen, found: true, timeoutMs: 120000});
     context.after(() => node.close().then(() => rmSync(folder, {recursive: true})));
     await node.lead();

@@ -5,7 +5,7 @@
 const {spawn} = require('node:child_process');
 const {once} = require('node:events');
 const {mkdtempSync, rmSync, writeFileSync} = require('node:fs');
-const {createServer} = require('node:net');
+const {connect, createServer} = require('node:net');
 const {tmpdir} = require('node:os');
 const {dirname, join} = require('node:path');
 
@@ -13,10 +13,12 @@ const root = mkdtempSync(join(tmpdir(), 'kiln-'));
 process.on('exit', () => rmSync(root, {recursive: true}));
 const pathOf = (name) => join(root, name);
 
+// The closed connection reserves the port for a minute, as in tests/cluster/support/ports.py.
 async function freeAddress() {
-    const server = createServer().listen(0, '127.0.0.1');
+    const server = createServer((socket) => socket.end()).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const {port} = server.address();
+    await once(connect(port, '127.0.0.1').resume(), 'close');
     await once(server.close(), 'close');
     return `127.0.0.1:${port}`;
 }

@@ -96,7 +96,7 @@ link.request("GET", sys.argv[2])
 reply = link.getresponse()
 print(reply.status, reply.read().decode())' "$monitor" "$1"; }
 is_healthy() { [[ $(http /health) = 200* ]]; }
-monitor=127.0.0.1:$(/usr/bin/python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+monitor=127.0.0.1:$(python3 "$KILN_SRC/tests/cluster/support/ports.py")
 tls_start 4 brief --new --http-listen "$monitor"
 soon is_healthy
 end=$(date +%s -d "$(openssl x509 -in brief/ca.pem -noout -enddate | cut -d = -f 2)")

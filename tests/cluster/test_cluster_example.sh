@@ -7,10 +7,7 @@ set -eu
 . "$KILN_SRC/tests/cluster/support/lost_hosts.sh"
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true' EXIT
-read -r -a ports < <(python3 -c '
-import socket
-sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
-print(*(s.getsockname()[1] for s in sockets))')
+mapfile -t ports < <(for _ in 0 1 2 3; do python3 "$KILN_SRC/tests/cluster/support/ports.py"; done)
 
 # start N [new]
 start() {

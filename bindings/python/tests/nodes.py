@@ -4,7 +4,6 @@ import importlib
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import time
 
@@ -14,8 +13,7 @@ from test_cluster import free_addresses
 
 PROGRAMS = os.path.dirname(os.environ["KILN_LIBRARY"]) + "/../bin/"
 KILND = os.environ.get("KILN_TEST_KILND", PROGRAMS + "kilnd")
-sys.path.append(os.path.dirname(__file__) + "/../../../tests/cluster/support")
-hosts = importlib.import_module("lost_hosts")
+hosts = importlib.import_module("lost_hosts")  # on the path that test_cluster adds
 
 
 class OneNode(Case):
@@ -55,11 +53,19 @@ class Nodes(Case):
         for number in range(3):
             self.start(number, *["--new"] * (number == 0))
         for address in self.addresses[1:3]:
-            self.eventually(lambda: subprocess.run(
-                [PROGRAMS + "kiln", "cluster", "add", self.addresses[0], address],
-                capture_output=True).returncode == 0)
+            self.add(address)
         self.url = f"kiln://{','.join(self.addresses[:3])}/bank"
         self.client = self.enterContext(kiln.connect(self.url, timeout=120))
+
+    def add(self, address):
+        for _ in range(600):
+            self.assertEqual([node.poll() for node in self.nodes.values()], [None] * 3)
+            run = subprocess.run([PROGRAMS + "kiln", "cluster", "add", self.addresses[0], address],
+                                 capture_output=True, text=True)
+            if run.returncode == 0:
+                return
+            time.sleep(0.1)
+        self.fail(run.stderr)
 
     def lose(self, number):
         hosts.lose(self.nodes[number])

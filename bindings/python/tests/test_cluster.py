@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Three nodes in one process."""
 import contextlib
+import importlib
 import io
+import os
 import queue
-import socket
 import subprocess
 import sys
 import time
@@ -13,12 +14,12 @@ import kiln
 import kiln.dbapi
 from support import Case
 
+sys.path.append(os.path.dirname(__file__) + "/../../../tests/cluster/support")
+ports = importlib.import_module("ports")
+
 
 def free_addresses(count):
-    with contextlib.ExitStack() as stack:
-        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-                   for _ in range(count)]
-        return [f"127.0.0.1:{server.getsockname()[1]}" for server in servers]
+    return [ports.free_address() for _ in range(count)]
 
 
 class Cluster(Case):

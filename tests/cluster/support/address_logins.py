@@ -17,7 +17,8 @@ import sqlalchemy
 import kiln
 import kiln.dbapi
 import kiln.sqlalchemy
-from served_nodes import BIN, Client, Node, expect, free_port, run, soon
+from ports import free_port
+from served_nodes import BIN, Client, Node, expect, run, soon
 
 PASSWORD = "sword@/?#: é%fish"
 ENCODED = urllib.parse.quote(PASSWORD, safe="")

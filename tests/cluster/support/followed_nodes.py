@@ -18,7 +18,8 @@ import time
 import urllib.request
 
 from restarting_nodes import ENVIRONMENT, Cluster, Node, kiln
-from served_nodes import BIN, ENDLESS, Client, expect, free_port, run, soon
+from ports import free_port
+from served_nodes import BIN, ENDLESS, Client, expect, run, soon
 
 MARKER = "zq7marker"
 SMALL_LOG = ("--log-max", "4m")  # a checkpoint after each MiB

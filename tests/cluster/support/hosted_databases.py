@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from lost_hosts import lose
+from ports import free_address
 
 BIN = sys.argv[1]
 NODES: dict[str, "subprocess.Popen[bytes]"] = {}
@@ -41,28 +42,20 @@ class Client:
         return self.read()
 
 
-def free_address() -> str:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return "127.0.0.1:%d" % probe.getsockname()[1]
-
-
 def start(*options: str) -> str:
     """The election timeout is long, so that a busy machine deposes no leader."""
-    for _ in range(5):  # another process may take the port first
-        address = free_address()
-        NODES[address] = subprocess.Popen(
-            [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
-             "--peer-listen", free_address(), "--election", "2s", *options])
-        for _ in range(3000):
-            if NODES[address].poll() is not None:
-                break
-            try:
-                Client(address).ask("PING")
-                return address
-            except OSError:
-                time.sleep(0.02)
-        NODES.pop(address).kill()
+    address = free_address()
+    NODES[address] = subprocess.Popen(
+        [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
+         "--peer-listen", free_address(), "--election", "2s", *options])
+    for _ in range(3000):
+        if NODES[address].poll() is not None:
+            break
+        try:
+            Client(address).ask("PING")
+            return address
+        except OSError:
+            time.sleep(0.02)
     raise AssertionError("kilnd does not start")
 
 

@@ -14,7 +14,8 @@ from unittest import mock
 
 import kiln as binding
 from kiln import dbapi
-from served_nodes import BIN, Client, Node, expect, free_port, kiln, run, soon
+from ports import free_port
+from served_nodes import BIN, Client, Node, expect, kiln, run, soon
 
 QUICK = "--election", "500ms", "--heartbeat", "50ms"
 NO_MEMBER = 78  # the exit status after which the service manager does not restart a node

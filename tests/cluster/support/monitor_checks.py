@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The metrics, health check and status page of three kilnd processes."""
 import json
-import socket
 import subprocess
 import sys
 import time
@@ -10,6 +9,7 @@ import urllib.request
 
 import redis
 from browser import Browser
+from ports import free_address
 from prometheus_client.parser import text_string_to_metric_families
 
 BIN = sys.argv[1]
@@ -29,12 +29,6 @@ def soon(what, condition):
             pass
         time.sleep(0.05)
     raise AssertionError("timed out: " + what)
-
-
-def free_address():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return "127.0.0.1:%d" % probe.getsockname()[1]
 
 
 class Node:

@@ -9,7 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from kiln import Error, connect, dbapi
-from served_nodes import ENDLESS, Client, Node, expect, free_port, kiln, run, soon
+from ports import free_port
+from served_nodes import ENDLESS, Client, Node, expect, kiln, run, soon
 
 FOREVER = ENDLESS + "SELECT count(*) FROM n"
 numbers = itertools.count()

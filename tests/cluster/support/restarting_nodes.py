@@ -7,7 +7,8 @@ import subprocess
 import time
 
 from lost_hosts import FROZEN, lose, reap
-from served_nodes import BIN, CLOSED, Client, free_port, soon
+from ports import free_port
+from served_nodes import BIN, CLOSED, Client, soon
 
 PASSING = ("-NOTLEADER", "-TRYAGAIN", "-CLUSTERDOWN", "-UNKNOWN", "-STALEMAP", "-MOVED", CLOSED)
 ENVIRONMENT = dict(os.environ)  # of the nodes and of the kiln command

@@ -7,6 +7,8 @@ import subprocess
 import sys
 import time
 
+from ports import free_port
+
 BIN = sys.argv[1]
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
 CLOSED = "(closed)"
@@ -98,12 +100,6 @@ class Client:
         self.socket.close()
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
 class Node:
     """The election timeout is long, so that a busy machine deposes no leader."""
 
@@ -111,17 +107,14 @@ class Node:
 
     def __init__(self, directory, *options, host="127.0.0.1", tls=None):
         self.host, self.tls = host, tls
-        for _ in range(5):  # another process may take the port first
-            self.port = free_port()
-            self.address = f"{host}:{self.port}"
-            self.process = subprocess.Popen(
-                [self.program, "--dir", directory, "--listen", self.address, "--peer-listen",
-                 f"127.0.0.1:{free_port()}", "--election", "2s", "--cache", "16m", *options])
-            atexit.register(self.process.kill)
-            soon(lambda: self.process.poll() is not None or self.listens())
-            if self.process.poll() is None:
-                return
-        raise AssertionError("kilnd does not start")
+        self.port = free_port()
+        self.address = f"{host}:{self.port}"
+        self.process = subprocess.Popen(
+            [self.program, "--dir", directory, "--listen", self.address, "--peer-listen",
+             f"127.0.0.1:{free_port()}", "--election", "2s", "--cache", "16m", *options])
+        atexit.register(self.process.kill)
+        soon(lambda: self.process.poll() is not None or self.listens())
+        assert self.process.poll() is None, "kilnd does not start"
 
     def listens(self):
         try:

@@ -187,9 +187,9 @@ class Directory(Case):
 
 class Replicas(Case):
     def test_three_hosts_read_and_write(self):
-        with contextlib.ExitStack() as stack:
-            sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in "abc"]
-            nodes = [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+        ports = os.environ["KILN_SRC"] + "/tests/cluster/support/ports.py"
+        nodes = [f"127.0.0.1:{int(subprocess.check_output([sys.executable, ports]))}"
+                 for _ in range(3)]
 
         def start(i):
             return self.start("--threads", "8", NOTES_DIR=f"node{i}", NOTES_NODE=nodes[i],

@@ -30,7 +30,7 @@ expect "the C example" "$(blocks text)" "$(program example kiln 2>&1)"
 
 # The same program on the replicated database of a cluster with one node.
 if [ -f "$KILN_BUILD/lib/libkiln-cluster.so" ]; then
-    port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+    port=$(python3 "$KILN_SRC/tests/cluster/support/ports.py")
     cat - example.c >replicated.c <<END
 #include <kiln_cluster.h>
 static kiln_node *node;
