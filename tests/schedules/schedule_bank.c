@@ -210,8 +210,6 @@ bank_prepare_as(struct simdisk *disk, const struct bank_shape *shape)
 
     MUST_OK(kiln_txn_begin(bank.db, KILN_WRITE, &txn));
     MUST_OK(kiln_coll_open(txn, "bank", KILN_COLL_CREATE, &bank.coll));
-    for (uint32_t k = 0; k < shape->keys && shape->first_bytes > 0; k++)
-        put(&bank, txn, k, 1, shape->first_bytes);
     for (uint32_t k = 0; k < shape->keys; k++)
         put(&bank, txn, k, 1, size_of(shape, k));
     MUST_OK(kiln_txn_commit(txn));

@@ -77,7 +77,6 @@ enum { BANK_KEYS_MAX = 144, BANK_STATES = 64 };
 struct bank_shape {
     uint32_t page_bytes;
     uint32_t keys, value_bytes;
-    uint32_t first_bytes; /* of the values put first: leaves are cut by these; 0: value_bytes */
     uint64_t cache_bytes;
     uint32_t step_bytes; /* each value has so many more than that of the key behind */
     bool keeps;          /* no key is ever deleted, so that leaves stay as they are */

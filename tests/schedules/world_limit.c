@@ -15,20 +15,16 @@ enum {
     LIMIT_LOW = SCHEDULE_OTHERS_LIMIT,
     LIMIT_HIGH = 120 << 20, /* much is prepared below it, more than the lower one has room for */
     LIMIT_MIDDLE = 9 << 19, /* a window has up to 9 leaves below it: the others are copied */
-    LEFT_MIN = 24,          /* pages that the others leave, at least, and up to so many more */
+    LEFT_MIN = 40,          /* pages that the others leave, at least: a merge may charge 32 */
     LEFT_MORE = 64,
-    LEFT_FEW = 8,  /* in half of the schedules, so that what is prepared can fill the rest */
-    SHARE_MIN = 8, /* of a writer, below the lower limit; see cache_share */
-    SHARE_MORE = 48,
+    LEFT_FEW = 8,    /* in half of the schedules, so that what is prepared can fill the rest */
+    SHARE_MORE = 48, /* the most pages in a writer's share of the lower limit; see cache_share */
+    SHARE_FEW = 8,   /* in half of the schedules, so that the copies beside a window exceed it */
 };
 
-/* Values that shrank: many leaves, and little to log. */
-static const struct bank_shape shape = {.page_bytes = 4096,
-                                        .keys = 80,
-                                        .value_bytes = 100,
-                                        .first_bytes = 904,
-                                        .cache_bytes = LIMIT_HIGH,
-                                        .keeps = true};
+/* More leaves than a window holds below the middle limit. */
+static const struct bank_shape shape = {
+    .page_bytes = 4096, .keys = 80, .value_bytes = 700, .cache_bytes = LIMIT_HIGH, .keeps = true};
 
 /* ---- threads --------------------------------------------------------------------------------- */
 
@@ -57,9 +53,9 @@ limit_some(void *context)
     struct scene *scene = context;
 
     for (unsigned i = 0; i < 4; i++) {
-        schedule_stand(&scene->limit_random, 800);
+        schedule_stand(&scene->limit_random, 3200);
         MUST_OK(kiln_cache_limit(LIMIT_LOW));
-        schedule_stand(&scene->limit_random, 400);
+        schedule_stand(&scene->limit_random, 1600);
         MUST_OK(kiln_cache_limit(scene->limit));
     }
     MUST_OK(kiln_cache_limit(LIMIT_LOW));
@@ -114,7 +110,7 @@ scenario(struct simdisk *disk, struct ftk_random *random)
     bank_write(&scene.bank, &scene.write_random, 2 * shape.keys, KILN_LAZY, true);
     ftk_random_seed(&scene.limit_random, ftk_random_next(random));
     left = LEFT_MIN + ftk_random_below(random, ftk_random_below(random, 2) ? LEFT_MORE : LEFT_FEW);
-    share = SHARE_MIN + ftk_random_below(random, SHARE_MORE);
+    share = ftk_random_below(random, ftk_random_below(random, 2) ? SHARE_MORE : SHARE_FEW);
     schedule_others_open(&others, disk, left * shape.page_bytes, share * shape.page_bytes);
     scene.limit = ftk_random_below(random, 2) == 0 ? LIMIT_MIDDLE : LIMIT_HIGH;
     MUST_OK(kiln_cache_limit(scene.limit));
