@@ -92,16 +92,17 @@ word_take(struct load_option_values values, const char *name, const char *list, 
     return FTK_FAIL(FTK_INVALID, "--%s is one of: %s", name, list);
 }
 
-/* --escape, --orient and --comment. */
+/* --escape, --orient, --totals and --comment. */
 static ftk_status
 form_take(struct load_option_values values, bool has_paths, struct load_input_options *options)
 {
     const char *comment = value_of(values, "comment");
-    int escape, orient;
+    int escape, orient, totals;
     ftk_status rc;
 
     FTK_TRY(word_take(values, "escape", "double backslash none postgres mysql", &escape));
     FTK_TRY(word_take(values, "orient", "records index columns split values table", &orient));
+    FTK_TRY(word_take(values, "totals", "skip load", &totals));
     if (orient > LOAD_INPUT_ORIENT_VALUES) {
         orient = LOAD_INPUT_ORIENT_RECORDS;
         options->member = options->member != NULL ? options->member : "data";
@@ -113,6 +114,7 @@ form_take(struct load_option_values values, bool has_paths, struct load_input_op
         orient = LOAD_INPUT_ORIENT_RECORDS;
     options->escape = (enum load_input_escape)escape;
     options->orient = (enum load_input_orient)orient;
+    options->totals = (enum load_input_totals)totals;
     options->comment = comment != NULL && strcmp(comment, "none") == 0 ? "" : comment;
 out:
     return rc;
@@ -124,10 +126,11 @@ static uint64_t
 options_hash(struct load_option_values values)
 {
     static const char *const names[] = {
-        "csv",         "fields",      "separator", "encoding",       "type",           "null",
-        "decimal",     "date-format", "skip",      "no-header",      "quote",          "escape",
-        "keep-spaces", "short-rows",  "long-rows", "member",         "orient",         "comment",
-        "raw-text",    "row-names",   "trim",      "source-columns", "escape-formulas"};
+        "csv",    "fields",         "separator",       "encoding",   "type",
+        "null",   "decimal",        "date-format",     "skip",       "no-header",
+        "quote",  "escape",         "keep-spaces",     "short-rows", "long-rows",
+        "member", "orient",         "comment",         "raw-text",   "row-names",
+        "trim",   "source-columns", "escape-formulas", "totals"};
     uint64_t hash = 0;
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {

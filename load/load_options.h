@@ -12,7 +12,7 @@
     "escape-formulas"
 #define LOAD_SETTINGS                                                                              \
     "batch fields separator threads encoding type null decimal date-format skip quote member "     \
-    "max-record comment escape orient rejects max-rejects"
+    "max-record comment escape orient totals rejects max-rejects"
 
 struct load_request;
 struct load_sink;

@@ -207,8 +207,12 @@ records_read(struct load_input *input, size_t window, size_t *size_out, bool *la
         if (*last_out || input->pending.failed || (rc != FTK_OK && input->reshape.active))
             return rc; /* rewritten text has only whole records, and ends at its error */
         text.size = all ? text.size : window;
-        *size_out = input->format == INPUT_CSV ? input__csv_cut(&input->dialect, text)
-                                               : input__json_cut(input, text);
+        if (input->format != INPUT_CSV)
+            *size_out = input__json_cut(input, text);
+        else if (rc == FTK_OK)
+            *size_out = input__cut_above_totals(input, text);
+        else
+            *size_out = input__csv_cut(&input->dialect, text);
         if (*size_out > 0 || (rc != FTK_OK && all))
             return rc;
         if (text.size > limit + CHUNK_BYTES_MIN)

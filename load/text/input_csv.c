@@ -500,6 +500,8 @@ row_find(struct input_chunk *chunk, struct input_split *split)
             FTK_UNLIKELY(split->filled == 0 || split->count == 1) && row_is_skipped(chunk, split);
         if (!skipped && FTK_UNLIKELY(input__may_be_name(&input->repeats, split->cells[0].text)))
             rc = input__header_match(chunk, split, &skipped);
+        if (rc == FTK_OK && !skipped && chunk->last)
+            rc = input__totals_match(chunk, split, &skipped);
         if (rc != FTK_OK)
             split->cause = INPUT_CAUSE_READING;
     }
@@ -536,9 +538,6 @@ input__csv_record(struct input_chunk *chunk)
         return rc;
     if (FTK_UNLIKELY(*chunk->start == '#') && chunk->start[1] == ' ')
         input__event(chunk, INPUT_EVENT_COMMENT_LOADED, chunk->start);
-    if (chunk->last && chunk->at + strspn(chunk->at, "\r\n") == chunk->end &&
-        strncasecmp(split.cells[0].text.bytes, "total", 5) == 0)
-        input__field(&chunk->fields, columns[0])->evidence.saw |= INPUT_SAW_TOTAL;
     for (size_t n = 0; n < split.capacity && rc == FTK_OK; n++) {
         size_t i = order[n];
 

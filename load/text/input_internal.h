@@ -78,11 +78,10 @@ enum {
     INPUT_SAW_MISFIT = 1 << 5, /* in the conversion: the field must be widened */
     INPUT_SAW_DIGITS = 1 << 6, /* a number other than NaN and infinity */
     INPUT_SAW_FRACTION = 1 << 7,
-    INPUT_SAW_EMPTY = 1 << 8,  /* a quoted empty cell */
-    INPUT_SAW_TIME = 1 << 9,   /* a date with a time of day */
-    INPUT_SAW_ZONE = 1 << 10,  /* and with a time zone */
-    INPUT_SAW_TOTAL = 1 << 11, /* the word, at the start of the last row */
-    INPUT_SAW_TOP = 1 << 13,   /* a key of the record itself */
+    INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
+    INPUT_SAW_TIME = 1 << 9,  /* a date with a time of day */
+    INPUT_SAW_ZONE = 1 << 10, /* and with a time zone */
+    INPUT_SAW_TOP = 1 << 13,  /* a key of the record itself */
     INPUT_SAW_TRIMMED = 1 << 14,
     INPUT_SAW_SHAPES = 1 << 15,     /* dates or booleans that are written in several ways */
     INPUT_SAW_MORE_WORDS = 1 << 17, /* a value without a reading that evidence.words lacks */
@@ -602,6 +601,17 @@ input__may_be_name(const struct input_repeats *repeats, struct ftk_text cell)
 ftk_status input__header_keep(struct input_head *head);
 /* Whether to skip the row in hand as a header.  Returns FTK_INVALID if that would not be enough. */
 ftk_status input__header_match(struct input_chunk *chunk, const struct input_split *split,
+                               bool *skipped_out);
+
+/* ---- a last row of totals (input_totals.c) --------------------------------------------------- */
+
+/* The end of the text, without the separators, quotes, blanks and line ends after its last value. */
+const char *input__values_end(const struct input_dialect *dialect, const char *start,
+                              const char *end);
+/* As input__csv_cut, but a row that may have totals waits until a value follows it. */
+size_t input__cut_above_totals(const struct load_input *input, struct ftk_text text);
+/* Whether to skip a row of the last chunk.  Returns FTK_INVALID if only --totals can tell. */
+ftk_status input__totals_match(struct input_chunk *chunk, const struct input_split *split,
                                bool *skipped_out);
 
 /* ---- JSON (input_json.c, input_json_tokens.c) ------------------------------------------------ */

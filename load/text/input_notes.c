@@ -154,11 +154,7 @@ field_notes(const struct load_input *input, const struct input_field *field, FIL
 
     if (field->declared && field->field == 0 && !field->column && !input->options.several)
         fprintf(out, "note: --type names '%s', which has no value in the input\n", name);
-    if (field->field == 0)
-        return;
-    if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
-        fputs("note: the last row may be a total, and is loaded like the others\n", out);
-    if (field->declared)
+    if (field->field == 0 || field->declared)
         return;
     if (field->was_widened && field->column)
         fprintf(

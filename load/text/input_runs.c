@@ -57,8 +57,8 @@ input__run_init(struct input_run *run, struct input_chunk *chunk)
     if (run->width == 0)
         return;
     run->limit = (const char *)chunk->text.bytes + chunk->valid_size;
-    while (chunk->last && run->limit > chunk->at && (uint8_t)run->limit[-1] <= '\r')
-        run->limit--; /* the last row may have totals */
+    if (chunk->last) /* its last row may have totals */
+        run->limit = input__values_end(dialect, chunk->at, run->limit);
     run->numeric_nulls = false;
     run->seeks_names = (chunk->input->doubts & INPUT_DOUBT_HEADER) != 0 && input__verifies(chunk);
     memset(kinds, 0, sizeof(run->kinds));

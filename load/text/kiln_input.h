@@ -43,6 +43,13 @@ enum load_input_orient {
     LOAD_INPUT_ORIENT_VALUES,  /* [[1], ...] */
 };
 
+/* What becomes of a last row of CSV that may have totals. */
+enum load_input_totals {
+    LOAD_INPUT_TOTALS_REFUSE,
+    LOAD_INPUT_TOTALS_SKIP,
+    LOAD_INPUT_TOTALS_LOAD,
+};
+
 /* All zero detects the format, and reads on the caller's thread.  The reader borrows the strings. */
 struct load_input_options {
     bool csv;         /* among several files, only for those that do not start like JSON */
@@ -71,6 +78,7 @@ struct load_input_options {
     char quote;              /* 0: a double quote; LOAD_INPUT_NO_QUOTE: none */
     enum load_input_escape escape;
     enum load_input_orient orient;
+    enum load_input_totals totals;
     bool no_header, keep_spaces, trim, short_rows, long_rows;
     bool row_names;   /* the header has no cell for the first column */
     bool raw_text;    /* no cell has a guard against formulas, even in a dump */

@@ -143,6 +143,7 @@ UTILS_OPTION(TLS_KEY, "tls-key", "FILE", "private key of the client certificate"
 UTILS_OPTION(TO, "to", "KEY", "only keys less than this one")
 UTILS_OPTION(TO_TIME, "to-time", "TIME", "stop at this time, such as 2027-01-31T12:30:00Z")
 UTILS_OPTION(TO_TXN, "to-txn", "N", "stop at this transaction")
+UTILS_OPTION(TOTALS, "totals", "WHAT", "skip or load a last row of CSV that has totals")
 UTILS_OPTION(TRIM, "trim", NULL, "drop the spaces around cells")
 UTILS_OPTION(TYPE, "type", "LIST", "override inferred types, NAME:TYPE,...")
 UTILS_OPTION(TYPES, "types", NULL, "write NAME:TYPE in the header line")

@@ -67,8 +67,7 @@ refused '[{"a":1},\n{"a":2}' "line 2, column 8: this is not JSON: expected ',' o
 refused '[{"a":1}] x' 'nothing after the array'
 refused '{"a":1,"g":{"a":2},"a":3}' 'duplicate object key'
 refused '[{"a":1},]' 'trailing comma'
-gives 'a,b\nx,−1\nTotal,-1\n' '{"a":"x","b":-1}{"a":"Total","b":-1}'
-says notes.txt 'may be a total'
+gives 'a,b\nx,−1\ny,-1\n' '{"a":"x","b":-1}{"a":"y","b":-1}'
 refused 'PK\003\004' 'save it as CSV'
 refused 'a,b\n1,2\n' 'there is no column "c"' --type c:int
 [ ! -e none ] || fault "a dry run has created a database"

@@ -23,7 +23,7 @@ rows() {
 # message has a group of options for each summary, which gives it.  "-" is an option to pass over.
 advises() {
     local flag='--(short-rows|long-rows|no-header|row-names|trim|keep-spaces|escape-formulas|raw-text)'
-    local valued="--(escape|member|orient|quote|separator|skip) ('[^']*'|\"'\"|[a-z0-9]+)"
+    local valued="--(escape|member|orient|quote|separator|skip|totals) ('[^']*'|\"'\"|[a-z0-9]+)"
     local options name got
     for name in f.csv f.tsv f.json f.jsonl; do
         cp f "$name"
@@ -71,6 +71,21 @@ printf 'n,d\n1,2024-01-31\n2,2024-01-31\n3,0\n' >f
 { head -n 3 f; rows 9000 '2,2024-01-31\n'; tail -n 1 f; } |
     "$kiln" record load none c - --dry-run --batch 2 >out.txt 2>err.txt
 says err.txt 'cannot hold "0"'
+
+# ---- the last row may have totals, wherever the chunks end
+printf 'a,b,n\r\nx,y,1\r\nx,z,2\r\n,"Grand Total:",3\r\n,,\r\n\r\n' >f
+advises '2 {"a":"x","b":"z","n":2}' '3 {"b":"Grand Total:","n":3}'
+{ echo 'a;n'; rows 9000 'x;1\n'; echo 'SUM;9000'; rows 300000 ';\n'; } >f
+advises '9000 {"a":"x","n":1}' '9001 {"a":"SUM","n":9000}'
+{ printf 'a,n\nx,1\nx,2\nx,3\nTotal,6\n'; sleep 0.3; } |
+    "$kiln" record load slow c - --batch 1 --totals skip >out.txt 2>err.txt
+[ "$("$kiln" record dump slow c | wc -l)" = 3 ] || fault "a slow pipe's totals are stored: $(cat err.txt)"
+printf 'a,n\nTotal,1\nx,2\n' >f
+clean '2 {"a":"x","n":2}'
+printf 'a,n\nx,1\nTotalEnergies,2\n' >f
+clean '2 {"a":"TotalEnergies","n":2}'
+printf 'a,b,n\nx,y,1\nTotal,Paris,2\n' >f
+clean '2 {"a":"Total","b":"Paris","n":2}'
 
 # ---- an apostrophe may guard a formula, as in the output of kiln sql
 { echo 'n,b'; rows 150 '1,y\n'; echo "2,\"'+49 30\""; } >f
