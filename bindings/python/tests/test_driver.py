@@ -206,6 +206,8 @@ class Threads(Case):
 class Greenlets(unittest.TestCase):
     def run_together(self, *calls):
         """pause() lets the next greenlet run."""
+        # When a greenlet throws, ASan takes the frames of the suspended ones for returned.
+        options = os.environ.get("ASAN_OPTIONS", "") + ":detect_stack_use_after_return=0"
         subprocess.run([sys.executable, "-c", f"""if True:
             import gevent.monkey; gevent.monkey.patch_all()
             import contextlib, kiln.dbapi
@@ -226,7 +228,7 @@ class Greenlets(unittest.TestCase):
                     db.execute(INSERT, [None])
             gevent.joinall([gevent.spawn(eval, call, globals()) for call in {calls!r}],
                            raise_error=True)
-            """], check=True, timeout=TIMEOUT)
+            """], check=True, timeout=TIMEOUT, env=os.environ | {"ASAN_OPTIONS": options})
 
     def test_another_begins_to_write_while_the_parameters_are_produced(self):
         for call in ("db.execute(INSERT, [Slow()])", "db.executemany(INSERT, [[Slow()]])",
