@@ -206,8 +206,9 @@ class Threads(Case):
 class Greenlets(unittest.TestCase):
     def run_together(self, *calls):
         """pause() lets the next greenlet run."""
-        # When a greenlet throws, ASan takes the frames of the suspended ones for returned.
-        options = os.environ.get("ASAN_OPTIONS", "") + ":detect_stack_use_after_return=0"
+        # ASan would report the frames of suspended greenlets, and the copying of their stacks.
+        options = os.environ.get("ASAN_OPTIONS", "")
+        options += ":detect_stack_use_after_return=0:replace_intrin=0"
         subprocess.run([sys.executable, "-c", f"""if True:
             import gevent.monkey; gevent.monkey.patch_all()
             import contextlib, kiln.dbapi
