@@ -319,8 +319,8 @@ partitions_choose(const struct fetch *fetch, struct client_partitions *set)
         const struct sql_match *match = &fetch->filter.matches[m];
         bool by_key = key != NULL && match->path.count > 0;
         uint32_t count;
-        const kiln_datum *values =
-            values_of(match, by_key ? key->number : 0, by_key ? key->type : KILN_INT, &count);
+        const kiln_datum *values = values_of(match, by_key ? key->number : 0,
+                                             by_key ? (uint32_t)key->type : KILN_INT, &count);
 
         for (uint32_t i = 0; values != NULL && i < count; i++) {
             kiln_item item = {.type = (kiln_type)values[i].type, .integer = values[i].integer};

@@ -203,12 +203,10 @@ class Threads(Case):
 
 
 @unittest.skipUnless(importlib.util.find_spec("gevent"), "gevent is not installed")
+@unittest.skipIf("address" in os.environ.get("KILN_SANITIZE", ""), "ASan cannot follow greenlets")
 class Greenlets(unittest.TestCase):
     def run_together(self, *calls):
         """pause() lets the next greenlet run."""
-        # ASan would report the frames of suspended greenlets, and the copying of their stacks.
-        options = os.environ.get("ASAN_OPTIONS", "")
-        options += ":detect_stack_use_after_return=0:replace_intrin=0"
         subprocess.run([sys.executable, "-c", f"""if True:
             import gevent.monkey; gevent.monkey.patch_all()
             import contextlib, kiln.dbapi
@@ -229,7 +227,7 @@ class Greenlets(unittest.TestCase):
                     db.execute(INSERT, [None])
             gevent.joinall([gevent.spawn(eval, call, globals()) for call in {calls!r}],
                            raise_error=True)
-            """], check=True, timeout=TIMEOUT, env=os.environ | {"ASAN_OPTIONS": options})
+            """], check=True, timeout=TIMEOUT)
 
     def test_another_begins_to_write_while_the_parameters_are_produced(self):
         for call in ("db.execute(INSERT, [Slow()])", "db.executemany(INSERT, [[Slow()]])",
