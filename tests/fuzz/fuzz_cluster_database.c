@@ -76,8 +76,8 @@ entry_try(struct ftk_span entry)
     struct changes_cursor cursor = {0};
 
     if (changes == NULL) {
-        struct changes_options options = {.place.manual = true,
-                                          .database = {sizeof(kiln_options), KILN_CREATE}};
+        struct changes_options options = {
+            .place.manual = true, .database = {.size = sizeof(kiln_options), .flags = KILN_CREATE}};
 
         FTK_ASSERT(ftk_disk_memory_open(64 << 20, &disk) == FTK_OK);
         options.place.disk = disk;

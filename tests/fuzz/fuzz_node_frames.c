@@ -254,8 +254,14 @@ fuzz_node(struct ftk_span input)
     struct rfl_streams_options log = {
         .disk = simdisk_disk(disk), .dir = "log", .segment_bytes = 2 << 20};
     struct host host = {.now_ms = 1000, .input.left = input};
-    struct node_options options = {.host = {&host, host_now, host_now, NULL, host_submit, host_dial,
-                                            host_send, host_queued, host_close, NULL, NULL},
+    struct node_options options = {.host = {.context = &host,
+                                            .now_ms = host_now,
+                                            .wall_ms = host_now,
+                                            .submit = host_submit,
+                                            .dial = host_dial,
+                                            .send = host_send,
+                                            .queued = host_queued,
+                                            .close = host_close},
                                    .found = true,
                                    .peer_address = "peer:1",
                                    .client_address = "client:1",
