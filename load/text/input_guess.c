@@ -234,7 +234,7 @@ csv_propose(struct search *search)
         options->quote = given->quote;
     }
     comments_propose(search, failure->comment != NULL ? failure->comment : input->head_comment);
-    if (failure->cause == INPUT_CAUSE_TABLE)
+    if (failure->cause == INPUT_CAUSE_TABLE && failure->line > 1)
         skip_propose(search, failure->line - 1, "the lines above are a title");
     if (failure->cause == INPUT_CAUSE_NONE || failure->cause >= INPUT_CAUSE_READING)
         return;
