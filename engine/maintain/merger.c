@@ -178,8 +178,12 @@ duty_do(kiln_db *db, kiln_coll coll)
     struct tree *tree;
     kiln_txn *txn;
     ftk_status rc = merge_write_begin(db, true, coll, &txn, &tree);
-    const enum duty duty = rc == FTK_OK ? duty_of(txn, tree) : DUTY_NONE;
+    enum duty duty = DUTY_NONE;
 
+    if (rc == FTK_OK) {
+        space_fullness_publish(db->space); /* pages may have become free since the last commit */
+        duty = duty_of(txn, tree);
+    }
     if (duty == DUTY_PLAN)
         rc = layers_plan(txn, tree);
     if (duty == DUTY_SETTLE) {

@@ -683,6 +683,18 @@ space_is_full(const struct space *space)
     return space->grow_failed && free_pages(space) < UINT64_C(2) * RESERVE_PAGES;
 }
 
+bool
+space_was_full(const struct space *space)
+{
+    return atomic_load_explicit(&space->was_full, memory_order_relaxed);
+}
+
+void
+space_fullness_publish(struct space *space)
+{
+    atomic_store_explicit(&space->was_full, space_is_full(space), memory_order_relaxed);
+}
+
 uint64_t
 space_room(const struct space *space)
 {

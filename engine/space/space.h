@@ -162,6 +162,9 @@ void space_reclaim(struct space *space, uint64_t published, const uint64_t *pinn
 bool space_reclaim_due(const struct space *space, uint64_t published);
 /* Few pages are left that can be had without growing the file, and the file cannot grow. */
 bool space_is_full(const struct space *space);
+/* For any thread: space_is_full at the last commit, attempt to grow, or space_fullness_publish. */
+bool space_was_full(const struct space *space);
+void space_fullness_publish(struct space *space);
 /* The pages that a database of so many pages keeps free for deletes.  Any thread. */
 uint64_t space_reserve_for(const struct space *space, uint64_t pages);
 /* The number of page ids that have been given out at some time. */

@@ -209,6 +209,7 @@ space_grown(struct space *space, uint64_t bytes)
     FTK_ASSERT(space->pages_end <= space->pages_file);
     space->pages_file += bytes >> space->page_shift;
     space->grow_failed = bytes == 0;
+    space_fullness_publish(space);
     space->grower.tried = false;
     ftk_mutex_lock(&space->grower.mutex);
     space->grower.by_writer = false;

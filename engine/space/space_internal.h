@@ -99,6 +99,7 @@ struct space {
     bool grow_failed;
     bool reserve_is_short; /* of space_reserve_shorten */
     _Atomic bool refused; /* the disk had no space to grow; space_refusal_take clears it */
+    _Atomic bool was_full;
     _Atomic bool packs;   /* rule 6; it orders nothing, and may end at any moment */
     _Atomic bool has_sides; /* see space_sides_use */
     uint64_t low_word;    /* no word of `avail` before this one has a free page */

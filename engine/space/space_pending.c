@@ -157,6 +157,7 @@ space_commit(struct space *space, const struct space_extents *born, struct space
              struct space_extents *dead, uint64_t death, void (*publish)(void *context),
              void *context)
 {
+    space_fullness_publish(space);
     ftk_mutex_lock(&space->mutex);
     for (size_t i = 0; i < born->count; i++)
         live_change(space, born->items[i], true);

@@ -436,7 +436,7 @@ layers_settling_is_due(const kiln_txn *txn, const struct tree *tree)
         return true;
     if (txn->db->lock_file != NULL && ftk_file_is_marked(txn->db->lock_file, mark, mark))
         return true;
-    if (space_is_full(txn->db->space) || hides_large_values(txn, tree))
+    if (space_was_full(txn->db->space) || hides_large_values(txn, tree))
         return true;
     /* Replacing or deleting so many entries has paid for a merge, which no seal has started. */
     return layers_next_merge(layers, 0) == LAYERS_MAX && layers_hide_much(txn, layers);

@@ -189,7 +189,7 @@ periodic_jobs_share_a_worker_unless_one_blocks(void)
 }
 
 /* Exits with 0 if the inherited job is dead, and a new one runs. */
-static void
+[[maybe_unused]] static void
 child_run(struct probe *inherited)
 {
     static struct probe own;

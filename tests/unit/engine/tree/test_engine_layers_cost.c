@@ -477,19 +477,32 @@ layers_force(void)
     OK(kiln_txn_commit(txn));
 }
 
+/* What the threads do in ten seconds without a write. */
+static void
+pause_run(void)
+{
+    for (int second = 0; second < 10; second++) {
+        struct merge_step step = {.worked = true};
+
+        (void)merger_review(world.db);
+        while (step.worked)
+            REQUIRE_OK(merge_pool_step(world.db, &step));
+    }
+}
+
 /* The data file may grow by 1 MiB.  The writer keeps its layers until it is
  * refused, and there is no thread to merge them. */
 static void
-settling_frees_a_full_disk(void)
+full_disk_settle(bool by_pause)
 {
     void (*handler)(int) = signal(SIGXFSZ, SIG_IGN);
     struct rlimit before, limit;
     struct stat file;
     kiln_txn *txn;
 
-    world_open("full", KEYS);
+    world_open(by_pause ? "paused" : "full", KEYS);
     REQUIRE(getrlimit(RLIMIT_FSIZE, &before) == 0);
-    REQUIRE(stat(test_path("full/data.kdb"), &file) == 0);
+    REQUIRE(stat(test_path(by_pause ? "paused/data.kdb" : "full/data.kdb"), &file) == 0);
     limit = before;
     limit.rlim_cur = (rlim_t)file.st_size + (1 << 20);
     REQUIRE(setrlimit(RLIMIT_FSIZE, &limit) == 0);
@@ -505,7 +518,10 @@ settling_frees_a_full_disk(void)
         }
         STATUS(rc, KILN_NOSPACE);
         CHECK(layers_now() > 2);
-        OK(kiln_settle(world.db, NULL, NULL));
+        if (by_pause)
+            pause_run();
+        else
+            OK(kiln_settle(world.db, NULL, NULL));
         CHECK_EQ(layers_now(), 0);
         OK(overwrite(100));
     }
@@ -516,6 +532,18 @@ settling_frees_a_full_disk(void)
     world_end();
     REQUIRE(setrlimit(RLIMIT_FSIZE, &before) == 0);
     (void)signal(SIGXFSZ, handler);
+}
+
+static void
+settling_frees_a_full_disk(void)
+{
+    full_disk_settle(false);
+}
+
+static void
+a_pause_frees_a_full_disk(void)
+{
+    full_disk_settle(true);
 }
 
 /* Between any two steps of the merge, a range delete takes keys from its next piece. */
@@ -553,19 +581,6 @@ range_deletes_do_not_starve_a_merge(void)
 }
 
 /* ---- pauses ---------------------------------------------------------------------------------- */
-
-/* What the threads do in ten seconds without a write. */
-static void
-pause_run(void)
-{
-    for (int second = 0; second < 10; second++) {
-        struct merge_step step = {.worked = true};
-
-        (void)merger_review(world.db);
-        while (step.worked)
-            REQUIRE_OK(merge_pool_step(world.db, &step));
-    }
-}
 
 static void
 keys_get(kiln_db *db, uint64_t count)
@@ -834,7 +849,8 @@ TEST_MAIN("engine_layers_cost", TEST(deleted_keys_do_not_pile_up_in_a_queue),
           TEST(cursors_on_layers_pin_about_one_page_each), TEST(passes_in_key_order_do_not_pile_up),
           TEST(a_replaced_large_value_is_freed_at_once), TEST(many_small_collections_get_layers),
           TEST(scattered_puts_into_small_trees_are_not_read_ahead),
-          TEST(settling_frees_a_full_disk), TEST(range_deletes_do_not_starve_a_merge),
+          TEST(settling_frees_a_full_disk), TEST(a_pause_frees_a_full_disk),
+          TEST(range_deletes_do_not_starve_a_merge),
           TEST(a_pause_settles_a_collection_only_when_its_reads_have_paid),
           TEST(the_reads_of_a_secondary_pay_too),
           TEST(scattered_deletes_start_layers_and_ordered_ones_do_not),
