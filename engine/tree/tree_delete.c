@@ -151,12 +151,12 @@ rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size, bo
     uint32_t up = 0;    /* levels above the leaf that are done */
     uint32_t tries = 0; /* a neighbour that was fetched may be gone again when the path is there */
 
-    tree->append_leaf = 0;
     for (;;) {
         bool merged = false, again = false;
         if (txn_prepare(txn, tree_pages_needed(tree), true) != FTK_OK ||
             tree_descend(txn, tree, key, key_size, 0, &path) != FTK_OK)
             return;
+        tree->append_leaf = 0; /* inside the epoch, because returning a leaf changes it too */
         uint32_t d = path.depth - 1 - up;
         for (; whole && path.depth >= 2 + up && !is_sparse(tree_node(txn, path.page[d])); d--)
             up++;
