@@ -74,16 +74,24 @@ is_csv(const struct load_input *input)
     return *at != '{' && at != input__pending(input).bytes + input__pending(input).size;
 }
 
+/* The separator may not be known yet.  A quote after any other byte is an inch mark or the like. */
+static bool
+may_precede_quote(char c, char separator)
+{
+    return c == separator || strchr("\t,;| \"", c) != NULL;
+}
+
 /* Lines end in CR if the first line end outside of quotes is a CR that no LF follows. */
 static char
-line_end_detect(struct ftk_text text)
+line_end_detect(struct ftk_text text, char separator)
 {
     bool quoted = false;
 
     if (memchr(text.bytes, '\n', text.size) == NULL)
         return memchr(text.bytes, '\r', text.size) != NULL ? '\r' : '\n';
     for (size_t i = 0; i < text.size; i++) {
-        quoted ^= text.bytes[i] == '"';
+        if (text.bytes[i] == '"')
+            quoted = !quoted && (i == 0 || may_precede_quote(text.bytes[i - 1], separator));
         if (!quoted && (text.bytes[i] == '\r' || text.bytes[i] == '\n'))
             return text.bytes[i + strspn(text.bytes + i, "\r")] == '\n' ? '\n' : '\r';
     }
@@ -107,7 +115,7 @@ head_read(struct load_input *input)
              lines < batch + (input->options.csv && input->options.fields == NULL));
 out:
     if (!input->pending.failed)
-        input->dialect.line_end = line_end_detect(input__pending(input));
+        input->dialect.line_end = line_end_detect(input__pending(input), input->options.separator);
     if (rc != FTK_INVALID)
         return rc;
     input->failure.cause = INPUT_CAUSE_DECODER;

@@ -60,7 +60,10 @@ advises '171 {"a":"x","b":"y","n":3}' '171 {"a":"x"," b":" y"," n":3}'
 advises '151 {"n":2,"b":"z"}' '151 {"n":2,"b":" \"z\""}'
 { printf 'n\tb\n'; rows 150 '1\ty\n'; printf '2\t"z\n3\tw"\n'; rows 50 '4\ty\n'; } >f
 advises '201 {"n":4,"b":"y"}' '202 {"n":4,"b":"y"}'
-printf 'size 5"\na";b\rc\n' >f # by its quotes, line 1 ends at the CR, so no lines can be skipped
+printf 'size 5"\na"\rb\n' >f # inch marks open no quotes, so the lines end in LF
+run 1 record load none c f --dry-run
+says err.txt 'line 2, column 1: a CR in a cell'
+printf 'size "\na";b\rc\n' >f # by its quotes, line 1 ends at the CR, so no lines can be skipped
 run 1 record load none c f --dry-run
 says err.txt 'this may be a separator'
 printf 'a, b, n\nx,y,1\nx,y, 2\n' >f
