@@ -164,6 +164,7 @@ bool space_reclaim_due(const struct space *space, uint64_t published);
 bool space_is_full(const struct space *space);
 /* For any thread: space_is_full at the last commit, attempt to grow, or space_fullness_publish. */
 bool space_was_full(const struct space *space);
+/* Update what space_was_full returns.  Like space_is_full, it needs the writer lock. */
 void space_fullness_publish(struct space *space);
 /* The pages that a database of so many pages keeps free for deletes.  Any thread. */
 uint64_t space_reserve_for(const struct space *space, uint64_t pages);

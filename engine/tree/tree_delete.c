@@ -156,7 +156,7 @@ rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size, bo
         if (txn_prepare(txn, tree_pages_needed(tree), true) != FTK_OK ||
             tree_descend(txn, tree, key, key_size, 0, &path) != FTK_OK)
             return;
-        tree->append_leaf = 0; /* inside the epoch, because returning a leaf changes it too */
+        tree->append_leaf = 0; /* other threads change it too: window.h, invariant 3 */
         uint32_t d = path.depth - 1 - up;
         for (; whole && path.depth >= 2 + up && !is_sparse(tree_node(txn, path.page[d])); d--)
             up++;

@@ -74,7 +74,7 @@ is_csv(const struct load_input *input)
     return *at != '{' && at != input__pending(input).bytes + input__pending(input).size;
 }
 
-/* The separator may not be known yet.  A quote after any other byte is an inch mark or the like. */
+/* Whether a quote after `c` can open a cell.  `separator` is 0 if it is still to be detected. */
 static bool
 may_precede_quote(char c, char separator)
 {
