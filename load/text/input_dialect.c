@@ -258,6 +258,27 @@ out:
     return rc;
 }
 
+/* The line end is detected before the separator, so only now is it known which quotes open a cell.
+ * After a failure, input__attempt starts again with LF. */
+static ftk_status
+line_end_verify(struct input_head *head)
+{
+    struct load_input *input = head->input;
+    const struct ftk_text text = input__pending(input);
+    struct input_dialect dialect = input->dialect;
+
+    if (!input->cr_is_doubtful)
+        return FTK_OK;
+    dialect.trim = true;
+    head->split.at = text.bytes;
+    if (text.size > 0 &&
+        input__csv_split(&dialect, text.bytes + text.size, &head->split) == FTK_OK &&
+        head->split.at[-1] == '\r')
+        return FTK_OK;
+    input->cr_is_refuted = true;
+    return FTK_FAIL(FTK_INVALID, "the lines do not end in CR");
+}
+
 /* ---- above the header ------------------------------------------------------------------------ */
 
 /* Remember a later row that looks like the header, in case the first one proves wrong. */
@@ -420,6 +441,7 @@ input__csv_begin(struct load_input *input)
     if (!input__is_copy(&input->dialect)) { /* every line of COPY text is a row */
         FTK_TRY(separator_choose(&head, separator, input->columns.size / sizeof(uint32_t)));
         FTK_TRY(ftk_buffer_status(&input->gutters));
+        FTK_TRY(line_end_verify(&head));
         FTK_TRY(titles_skip(&head, options->fields == NULL && !options->no_header));
     }
     FTK_TRY(input__header_read(&head));

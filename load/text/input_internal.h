@@ -781,6 +781,8 @@ struct load_input {
     uint64_t likely_skip;     /* lines above a later row that looks like the header */
     bool typed_header;        /* it has values such as numbers or dates, so it may be data */
     bool header_quoted;
+    bool cr_is_doubtful;        /* the line end is CR only if an LF before it is in quotes */
+    bool cr_is_refuted;         /* and by the dialect, the first row does not end in CR */
     bool is_table;              /* the JSON is one value, and is rewritten without an option */
     uint64_t surveyed;          /* records */
     bool keeps_preamble;        /* input__skip adds to it */

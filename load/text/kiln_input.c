@@ -82,26 +82,31 @@ may_precede_quote(char c, char separator)
 }
 
 /* Lines end in CR if the first line end outside of quotes is a CR that no LF follows. */
-static char
-line_end_detect(struct ftk_text text, char separator)
+static void
+line_end_detect(struct load_input *input)
 {
+    const struct ftk_text text = input__pending(input);
+    const char *const lf = memchr(text.bytes, '\n', text.size), *const end = text.bytes + text.size;
     bool quoted = false;
 
-    if (memchr(text.bytes, '\n', text.size) == NULL)
-        return memchr(text.bytes, '\r', text.size) != NULL ? '\r' : '\n';
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.bytes[i] == '"')
-            quoted = !quoted && (i == 0 || may_precede_quote(text.bytes[i - 1], separator));
-        if (!quoted && (text.bytes[i] == '\r' || text.bytes[i] == '\n'))
-            return text.bytes[i + strspn(text.bytes + i, "\r")] == '\n' ? '\n' : '\r';
+    for (const char *at = text.bytes; at < end; at++) {
+        if (*at == '"' && lf != NULL)
+            quoted = !quoted &&
+                     (at == text.bytes || may_precede_quote(at[-1], input->options.separator));
+        if (quoted || (*at != '\r' && *at != '\n'))
+            continue;
+        if (at[strspn(at, "\r")] != '\n') {
+            input->dialect.line_end = '\r';
+            input->cr_is_doubtful = lf != NULL && lf < at;
+        }
+        return;
     }
-    return '\n';
 }
 
 /* Read the start of the input.  A pipe that is loaded in batches is not read past the first batch,
  * which may be all that its writer sends for a while. */
 static ftk_status
-head_read(struct load_input *input)
+head_read(struct load_input *input, bool ends_in_lf)
 {
     uint64_t batch = input->options.batch, lines = 0;
     struct ftk_text text = {"", 0};
@@ -114,8 +119,9 @@ head_read(struct load_input *input)
     } while (text.size < INPUT_HEAD_BYTES && !input->decoder.ended &&
              lines < batch + (input->options.csv && input->options.fields == NULL));
 out:
-    if (!input->pending.failed)
-        input->dialect.line_end = line_end_detect(input__pending(input), input->options.separator);
+    input->dialect.line_end = '\n';
+    if (!input->pending.failed && !ends_in_lf)
+        line_end_detect(input);
     if (rc != FTK_INVALID)
         return rc;
     input->failure.cause = INPUT_CAUSE_DECODER;
@@ -208,8 +214,8 @@ input__decoder_open(struct load_input *input)
     return rc;
 }
 
-ftk_status
-input__attempt(struct load_input *input, const struct input_attempt *attempt)
+static ftk_status
+attempt_run(struct load_input *input, const struct input_attempt *attempt, bool ends_in_lf)
 {
     ftk_status rc;
 
@@ -217,7 +223,7 @@ input__attempt(struct load_input *input, const struct input_attempt *attempt)
     state_init(input, attempt);
     FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
     FTK_TRY(input__decoder_open(input));
-    FTK_TRY(head_read(input));
+    FTK_TRY(head_read(input, ends_in_lf));
     FTK_TRY(foreign_refuse(input__pending(input)));
     limit_choose(input);
     FTK_TRY(lines_skip(input));
@@ -235,6 +241,14 @@ input__attempt(struct load_input *input, const struct input_attempt *attempt)
     FTK_TRY(input__rewind(input));
 out:
     return rc;
+}
+
+ftk_status
+input__attempt(struct load_input *input, const struct input_attempt *attempt)
+{
+    const ftk_status rc = attempt_run(input, attempt, false);
+
+    return input->cr_is_refuted ? attempt_run(input, attempt, true) : rc;
 }
 
 ftk_status

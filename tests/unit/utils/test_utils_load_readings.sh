@@ -60,12 +60,20 @@ advises '171 {"a":"x","b":"y","n":3}' '171 {"a":"x"," b":" y"," n":3}'
 advises '151 {"n":2,"b":"z"}' '151 {"n":2,"b":" \"z\""}'
 { printf 'n\tb\n'; rows 150 '1\ty\n'; printf '2\t"z\n3\tw"\n'; rows 50 '4\ty\n'; } >f
 advises '201 {"n":4,"b":"y"}' '202 {"n":4,"b":"y"}'
-printf 'size 5"\na"\rb\n' >f # inch marks open no quotes, so the lines end in LF
-run 1 record load none c f --dry-run
+# A quote that opens no cell hides no LF, so these lines do not end in CR.
+for text in 'size 5"\na"\rb\n' 'size "\na"\rb\n' 'size "\na"\rb' 'size "\na";b\rc\n' \
+    'a;"b,c,d\nx"\ry,1,2\nz,3,4\n'; do
+    printf "$text" >f
+    run 1 record load none c f --dry-run
+    says err.txt 'line 2, column 1: a CR in a cell'
+done
+printf '"a\nb"\rc\n' >f
+run 1 record load none c f --dry-run --quote none
 says err.txt 'line 2, column 1: a CR in a cell'
-printf 'size "\na";b\rc\n' >f # by its quotes, line 1 ends at the CR, so no lines can be skipped
-run 1 record load none c f --dry-run
-says err.txt 'this may be a separator'
+printf 'Stock "A\na,b\n"x\ry",1\n' >f
+[ "$(summary '--skip 1')" = '1 {"a":"x\ry","b":1}' ] || fault "a quote in a title: $(cat notes.txt)"
+printf 'a,"b\nc"\rx,1\ry,2\r' >f
+[ "$(summary '')" = '2 {"a":"y","b c":2}' ] || fault "an LF in a header of CR: $(cat notes.txt)"
 printf 'a, b, n\nx,y,1\nx,y, 2\n' >f
 clean '2 {"a":"x","b":"y","n":2}'
 printf 'a, b, c\nx,"y, z", w\n' >f
