@@ -117,6 +117,8 @@ batch_commit(struct load *load)
     load->unfinished = load->file;
     if (load->request.batch == 0 && load->batch < BATCH_MAX)
         load->batch *= 2;
+    if (load->source->await != NULL) /* other writers can run while a pipe is idle */
+        FTK_TRY(load->source->await(load->reader));
     load->batch_ns = ftk_clock_ns();
     FTK_TRY(load__begin(load));
     if (load->resumable)

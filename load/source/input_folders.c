@@ -360,6 +360,14 @@ out:
     return rc;
 }
 
+static ftk_status
+folders_await(void *reader)
+{
+    const struct folders *folders = reader;
+
+    return folders->inner->await != NULL ? folders->inner->await(folders->reader) : FTK_OK;
+}
+
 static uint64_t
 folders_place(void *reader, const char **unit_out)
 {
@@ -426,6 +434,7 @@ const struct input_source_ops input_folders_source = {.open = folders_open,
                                                       .describe = folders_describe,
                                                       .bind = folders_bind,
                                                       .next = folders_next,
+                                                      .await = folders_await,
                                                       .place = folders_place,
                                                       .row = folders_row,
                                                       .skip = folders_skip,

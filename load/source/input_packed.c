@@ -460,6 +460,16 @@ packed_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uint64_
     }
 }
 
+static ftk_status
+packed_await(void *reader)
+{
+    const struct packed *packed = reader;
+
+    if (packed->text->await == NULL)
+        return FTK_OK;
+    return member_status(packed, packed->text->await(packed->reader));
+}
+
 static uint64_t
 packed_place(void *reader, const char **unit_out)
 {
@@ -501,6 +511,7 @@ const struct input_source_ops input_packed_source = {.recognizes = packed_recogn
                                                      .describe = packed_describe,
                                                      .bind = packed_bind,
                                                      .next = packed_next,
+                                                     .await = packed_await,
                                                      .place = packed_place,
                                                      .row = packed_row,
                                                      .skip = packed_skip,

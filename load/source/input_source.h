@@ -56,6 +56,9 @@ struct input_source_ops {
     ftk_status (*next)(void *reader, kiln_txn *txn, const kiln_record **record_out,
                        uint64_t *id_out);
 
+    /* Optional.  As load_input_await.  The loader calls it between two transactions. */
+    ftk_status (*await)(void *reader);
+
     /* The number of the last row for a message, from 1, and its unit, such as "line" or "row".  It
      * is also the hint of the position after that row. */
     uint64_t (*place)(void *reader, const char **unit_out);

@@ -856,7 +856,8 @@ bad_row_return(struct load_input *input, const struct input_chunk *chunk)
     return chunk->error.status;
 }
 
-/* Make more rows available, after all of the current ones were returned. */
+/* Make more rows available, after all of the current ones were returned.  `txn` may be NULL unless
+ * a field is unbound. */
 static ftk_status
 rows_advance(struct load_input *input, kiln_txn *txn)
 {
@@ -895,11 +896,40 @@ rows_advance(struct load_input *input, kiln_txn *txn)
         chunk->row_count = chunk->rows_given = chunk->records = chunk->block.count = 0;
         records_parse(chunk, false);
     }
-    if (takes_blocks(input))
+    if (takes_blocks(input) && txn != NULL)
         FTK_TRY(records_blocks_renew(&input->blocks, txn, input->target->container,
                                      chunk->task.first_item));
     rc = progress_report(input);
 out:
+    return rc;
+}
+
+static bool
+has_rows(const struct input_chunk *chunk)
+{
+    return chunk->rows_given != chunk->row_count || chunk->block.taken != chunk->block.count;
+}
+
+/* Whether what follows the rows of the current chunk is neither an error nor the end. */
+static bool
+may_continue(const struct load_input *input)
+{
+    const struct input_chunk *chunk = &input->chunks[input->current];
+
+    return input->is_at_bad_row ||
+           (chunk->end != NULL && chunk->error.status == FTK_OK && chunk->failure.status == FTK_OK);
+}
+
+ftk_status
+load_input_await(void *reader)
+{
+    struct load_input *input = reader;
+    ftk_status rc = FTK_OK;
+
+    if (input->source.fd_start >= 0 || !input->consuming)
+        return FTK_OK;
+    while (rc == FTK_OK && !has_rows(&input->chunks[input->current]) && may_continue(input))
+        rc = rows_advance(input, NULL);
     return rc;
 }
 
@@ -913,8 +943,7 @@ load_input_next(void *reader, kiln_txn *txn, const kiln_record **record_out, uin
 
     *record_out = NULL;
     *id_out = 0;
-    while (!input->consuming ||
-           (chunk->rows_given == chunk->row_count && chunk->block.taken == chunk->block.count)) {
+    while (!input->consuming || !has_rows(chunk)) {
         if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK) {
             chunks_stop(input);
             goto out;

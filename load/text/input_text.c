@@ -12,7 +12,7 @@
 
 enum {
     SKIP_BYTES = 1 << 20,
-    RULES_VERSION = 4, /* raise it when the survey accepts other input, or reads it differently */
+    RULES_VERSION = 5, /* raise it when the survey accepts other input, or reads it differently */
 };
 
 /* ---- the memo -------------------------------------------------------------------------------- */
@@ -203,6 +203,7 @@ const struct input_source_ops input_text_source = {.chosen = text_chosen,
                                                    .describe = text_describe,
                                                    .bind = load_input_bind,
                                                    .next = load_input_next,
+                                                   .await = load_input_await,
                                                    .place = text_place,
                                                    .row = load_input_row_get,
                                                    .skip = text_skip,

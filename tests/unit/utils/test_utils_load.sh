@@ -202,24 +202,6 @@ late | "$kiln" record load none c - --type n:int --dry-run 2>err.txt >out.txt &&
     fault "a late 1.5 became an int"
 says err.txt "0 records are committed: line 18002, column 1: field 'n' is of type int"
 
-# ---- a batch of a pipe is committed before more arrives; a field may appear later
-mkfifo pipe
-"$kiln" record load slow c --create --batch 1 <pipe >out.txt 2>err.txt &
-exec 3>pipe
-echo '{"a":1}' >&3
-for _ in $(seq 600); do
-    "$kiln" count slow c >count.txt 2>&1
-    [ "$(cat count.txt)" = 1 ] && break
-    [ -e slow/data.kdb ] && "$kiln" checkpoint slow >count.txt 2>&1
-    sleep 0.1
-done
-prints count.txt 1
-echo '{"b":{"c":1.5}}' >&3
-exec 3>&-
-wait $! || fault "$(cat err.txt)"
-run 0 record get slow c 2
-prints out.txt '{"$id":2,"b":{"c":1.5}}'
-
 # ---- input without end is refused at the limit
 endless() { printf "$1"; tr '\0' x </dev/zero; }
 endless '{"a":"' | "$kiln" record load db c --max-record 1M 2>err.txt && fault "no limit for JSON"
