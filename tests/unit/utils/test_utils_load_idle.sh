@@ -55,13 +55,13 @@ run 0 record get db c 2
 prints out.txt '{"$id":2,"b":{"c":1.5}}'
 
 # ---- compressed input, and added columns
-load_start --batch 2 --csv --source-columns
-printf 'a,b\nx,1\ny,2\n' | gzip >&3
-count_await 2
+load_start --batch 1000 --csv --source-columns
+{ echo a,b; seq -f x,%g 1000; } | gzip >&3
+count_await 1000
 other_writes "after a compressed batch"
 printf 'z,3\n' | gzip >&3
 load_end 0
-count_await 3
+count_await 1001
 
 # ---- a batch that ends with a refused row
 load_start --batch 2 --csv --rejects refused.csv
@@ -69,7 +69,7 @@ printf 'a,b\nx,1\ny,2\nz,3\nw,4,5\n' >&3
 count_await 3
 other_writes "after a refused row"
 printf 'v,6\n' >&3
-load_end 3
+load_end 0
 count_await 4
 
 # ---- an error after the wait keeps the earlier batches, and names its line
@@ -85,7 +85,7 @@ count_await 1
 load_start --batch 1
 echo '{"a":1}' >&3
 count_await 1
-timeout 60 "$kiln" drop db c >out.txt 2>err.txt || fault "the drop fails: $(cat err.txt)"
+timeout 60 "$kiln" container drop db c >out.txt 2>err.txt || fault "the drop fails: $(cat err.txt)"
 echo '{"a":2}' >&3
 load_end 1
 run 0 check db
