@@ -126,7 +126,7 @@ ftk_status load_input_bind(void *reader, kiln_txn *txn, struct load_target *targ
  */
 ftk_status load_input_next(void *reader, kiln_txn *txn, const kiln_record **record_out,
                            uint64_t *id_out);
-/* Wait until a stream has its next record, an error or its end.  This ends the last record. */
+/* Wait until a stream has a record, an error or its end.  The last record becomes invalid. */
 ftk_status load_input_await(void *reader);
 /* The line on which the last record began.  In JSON whose orient is not "records", its number. */
 uint64_t load_input_line(struct load_input *input);
