@@ -285,7 +285,7 @@ ftk_status input__key_add(struct input_fields *fields, struct ftk_text key, bool
 ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
 void input__fields_release(struct input_fields *fields);
 
-/* ---- chunks (input_chunks.c) ----------------------------------------------------------------- */
+/* ---- chunks, and the passes over them -------------------------------------------------------- */
 
 struct input_row {
     kiln_record *record;
