@@ -41,13 +41,20 @@ load/parquet/*.cc)
 ftk/schedule* | tests/schedules/*) set -- -std=c23 "$@" -DFTK_SCHEDULE=1 -DFTK_SCHEDULE_QUIET ;;
 *) set -- -std=c23 "$@" ;;
 esac
-key=$({ cc "$@" -E "$file" 2>&1; echo "${TIDY_VERSION:-} $checks"; } | sha1sum)
 [ -z "${TIDY_NODES:-}" ] || set -- "$@" -Xclang -analyzer-config -Xclang "max-nodes=$TIDY_NODES"
-[ "$key" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
+
+# The stamp has the settings of the last check that passed, and the time at which it began.
+settings="${TIDY_VERSION:-} $checks $*"
+if [ -e "$stamp" ] && [ "$(<"$stamp")" = "$settings" ]; then
+    # shellcheck disable=SC2162 # without -r, read decodes the escapes of a make rule
+    read -a rule <"$stamp.d" && [ -z "$(find "${rule[@]:1}" -newer "$stamp" 2>&1)" ] && exit 0
+fi
 rm -f "$stamp"
+echo "$settings" >"$stamp.new"
+set -- "$@" "-Wp,-MD,$stamp.d"
 # A header may be exempt, so only the file itself is reported.
 if found=$(clang-tidy-22 --quiet --warnings-as-errors='*' --header-filter= --checks="$checks" "$file" -- "$@" 2>&1); then
-    echo "$key" >"$stamp"
+    mv "$stamp.new" "$stamp"
     exit 0
 fi
 grep -v -E '^[0-9]+ warnings? (generated|treated)|^Suppressed |^Use -header-filter' <<<"$found"

@@ -5,13 +5,9 @@ set -u
 KILN_SRC=${KILN_SRC:-$(cd "$(dirname "$0")/../.." && pwd)}
 work=$(mktemp -d) && cd "$work" || exit 2
 trap 'rm -rf "$work"' EXIT
-faults=0 count=0
+faults=0
 
-for mutant in "$KILN_SRC"/tests/mutants/*.mutant; do
-    perl "$KILN_SRC/tests/mutants/mutant.pl" check "$KILN_SRC" "$mutant" >/dev/null || faults=1
-    count=$((count + 1))
-done
-[ "$count" -gt 0 ] || { echo "there is no mutant"; faults=1; }
+perl "$KILN_SRC/tests/mutants/mutant.pl" check "$KILN_SRC" "$KILN_SRC"/tests/mutants/*.mutant >/dev/null || faults=1
 
 # Canaries: text that is not there, text that is there twice, a test that is not there.
 mkdir tree
