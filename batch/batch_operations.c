@@ -366,8 +366,6 @@ run_unset(struct batch_step *step)
 
     if (rc == FTK_OK && path.field == step->rules.key)
         rc = batch__key_change_refuse(step);
-    if (rc == FTK_OK && path.field == step->sql_key.field)
-        rc = batch_sql_key_missing();
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
 

@@ -84,7 +84,6 @@ bool batch_sql_default_route(const struct partition_schema *schema, const struct
 /* Is that DEFAULT a literal? */
 bool batch_sql_default_is_fixed(const struct partition_schema *schema,
                                 const struct partition_container *container);
-ftk_status batch_sql_key_missing(void); /* returns FTK_CONSTRAINT */
 
 /* The operations SQLREAD and SQLGUARD; and SQLSCHEMA, if it is sent as a transaction. */
 ftk_status batch_sql_read_run(struct batch_step *step);

@@ -100,13 +100,6 @@ key_check(const struct batch_step *step, uint64_t id, const kiln_record *record)
 }
 
 ftk_status
-batch_sql_key_missing(void)
-{
-    return FTK_FAIL(FTK_CONSTRAINT, "a row of this table needs its INTEGER PRIMARY KEY; give the "
-                                    "key, or write the row with SQL");
-}
-
-ftk_status
 batch_sql_key_fill(struct batch_step *step, uint64_t id)
 {
     const kiln_field field = step->sql_key.field;
@@ -115,7 +108,8 @@ batch_sql_key_fill(struct batch_step *step, uint64_t id)
     if (field == 0 || kiln_record_find(step->records[0], field, 0, &key) == KILN_OK)
         return key_check(step, id, step->records[0]);
     if (!step->sql_key.gives_id || id >= SQL_KEYS_END)
-        return batch_sql_key_missing();
+        return FTK_FAIL(FTK_CONSTRAINT, "a row of this table needs its INTEGER PRIMARY KEY; give "
+                                        "the key, or write the row with SQL");
     key = (kiln_item){.field = field, .type = KILN_INT, .integer = (int64_t)id};
     return kiln_record_append(step->records[0], &key, 1);
 }

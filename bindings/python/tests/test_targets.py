@@ -191,6 +191,15 @@ class Cases:
         self.assertCountEqual(client.sql("SELECT * FROM folk WHERE name <> 'x'"), rows)
         self.assertLess(max(rows)[0], 1000)
 
+    def test_a_batch_keeps_a_key_that_is_not_the_partition_key(self):
+        client = self.client
+        client.sql("CREATE TABLE sales(id INTEGER PRIMARY KEY, shop INT CONSTRAINT partition_key)")
+        client.sql("INSERT INTO sales VALUES (5, 7)")
+        sale, = client.query("sales")
+        with self.assertRaisesRegex(kiln.ConstraintError, "INTEGER PRIMARY KEY"):
+            client.transact(Batch().unset("sales", sale.id, "id"))
+        self.assertEqual(list(client.sql("SELECT * FROM sales")), [(5, 7)])
+
     def test_a_batch_finds_the_key_that_sqlite_finds(self):
         for number, columns in enumerate([
             "(n, id integer NOT NULL CONSTRAINT c PRIMARY KEY ASC)", "(n, id INT PRIMARY KEY)",

@@ -87,6 +87,17 @@ def statements_stay_compiled_for_all_clients():
     assert info("sql_statements_compiled") - compiled < 10
 
 
+def pages_for_a_client_of_0_4_follow_create_table():
+    name = database()
+    expect(root.ask("KILN.SQL", name, "CREATE TABLE u(word TEXT COLLATE NOCASE, unused INTEGER);"
+                    "INSERT INTO u(word) VALUES ('ADA'), ('BOB')"), "changes")
+    table, _, page = root.ask(
+        "KILN.TXN", name, "SQLTABLE", "u", "DECLARED", "", "PAGE", 10, 1000, "",
+        "SQLPAGE", "\0\1u\0", "", "SELECT 1, word FROM u WHERE word = 'ada'", " AND 1", "", "")
+    assert [column[0] for column in table[2]] == [b"word", b"unused"], table
+    assert b"ADA" in page and b"BOB" not in page, page
+
+
 def a_read_of_partitions_opens_one_connection_for_each():
     def cost(counter, table):
         before = info(counter)
@@ -401,6 +412,7 @@ def rights_hold_inside_a_transaction():
 node = Node("node", "--new")
 root = Client(node)
 run([statements_stay_compiled_for_all_clients, a_reused_connection_has_no_state_of_another_client,
+     pages_for_a_client_of_0_4_follow_create_table,
      a_read_of_partitions_opens_one_connection_for_each,
      cached_statements_follow_the_schema, the_cache_keeps_a_busy_statement_among_many,
      transactions_bypass_the_loop, requests_and_replies_of_any_size_keep_their_order,

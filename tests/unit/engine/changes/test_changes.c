@@ -730,6 +730,7 @@ a_count_after_a_lost_range_delete_is_not_stored(void)
     front_delete(leader, 16000);
     CHECK_EQ(keys_count(leader, KILN_WRITE), 4000);
     elect(1, 2);
+    CHECK_EQ(keys_count(leader, KILN_READ), 11000);
     elect(0, 3);
     CHECK_OK(kiln_settle(changes_db(leader), NULL, NULL));
     CHECK_EQ(keys_count(leader, KILN_READ), 11000);
