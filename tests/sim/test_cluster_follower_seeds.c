@@ -28,14 +28,6 @@ compaction_that_loses_the_writer_lock_does_not_block_the_simulator(void)
     CHECK(seed_passes(3031));
 }
 
-/* With this seed, a creation runs out of memory, and a power cut undoes a part of its removal. */
-static void
-node_starts_with_the_remains_of_a_failed_creation(void)
-{
-    CHECK(seed_passes(2318));
-}
-
 TEST_MAIN("cluster_follower_seeds",
           TEST(seeds_have_strictly_serializable_transfers_and_lose_no_commit),
-          TEST(compaction_that_loses_the_writer_lock_does_not_block_the_simulator),
-          TEST(node_starts_with_the_remains_of_a_failed_creation))
+          TEST(compaction_that_loses_the_writer_lock_does_not_block_the_simulator))

@@ -590,6 +590,68 @@ stream_is_not_reused_while_its_old_group_has_a_job(void)
     run_with(3, 0, queued_job_script);
 }
 
+static void
+failed_creation_script(struct sim *sim)
+{
+    sim_run_for(sim, SIM_SECOND);
+    sim_host_fill(H(2), true);
+    database_create(sim, "old");
+    sim_run_for(sim, 5 * SIM_SECOND);
+    REQUIRE_OK(node_database_drop(H(0)->node, layout_find(node_layout(H(0)->node), "old")->id));
+    sim_host_wake(H(0));
+    sim_run_for(sim, 5 * SIM_SECOND);
+    sim_host_fill(H(2), false);
+    database_create(sim, "shop");
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE)); /* which counts the directories */
+}
+
+static void
+copy_that_was_never_created_leaves_no_directory(void)
+{
+    run_with(3, 0, failed_creation_script);
+}
+
+/* Give the directory of this name an unfinished data file on another host. */
+static ftk_status
+remains_plant(void *host, const char *name)
+{
+    static const uint8_t page[4096] = {1};
+    struct ftk_disk *disk = simdisk_disk(((struct sim_host *)host)->disk);
+    struct ftk_file *file;
+    char path[256];
+
+    (void)disk->ops->mkdir(disk, NULL, "/databases");
+    snprintf(path, sizeof(path), "/databases/%s", name);
+    REQUIRE_OK(disk->ops->mkdir(disk, NULL, path));
+    snprintf(path, sizeof(path), "/databases/%s/data.kdb.new", name);
+    REQUIRE_OK(ftk_file_open(disk, path, FTK_OPEN_CREATE, &file));
+    REQUIRE_OK(ftk_file_write(file, page, sizeof(page), 0));
+    ftk_file_close(file);
+    return FTK_OK;
+}
+
+/* A power cut can undo a part of the removal that follows a failed creation. */
+static void
+remains_script(struct sim *sim)
+{
+    struct ftk_dir *dir;
+
+    sim_run_for(sim, SIM_SECOND);
+    H(2)->lane_delay[NODE_LANE_READ] = 5 * SIM_SECOND; /* it opens its copy only then */
+    database_create(sim, "shop");
+    H(2)->lane_delay[NODE_LANE_READ] = 0;
+    REQUIRE_OK(ftk_dir_open(simdisk_disk(H(0)->disk), "/databases", &dir));
+    REQUIRE_OK(ftk_dir_list(dir, remains_plant, H(2)));
+    ftk_dir_close(dir);
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+}
+
+static void
+copy_is_created_over_the_remains_of_a_failed_creation(void)
+{
+    run_with(3, 0, remains_script);
+}
+
 TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
           TEST(copy_that_returns_to_a_founder_waits_for_a_snapshot),
           TEST(voter_gets_a_snapshot_from_a_leader_that_has_not_committed_the_floor),
@@ -603,4 +665,6 @@ TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs
           TEST(target_of_a_cancelled_move_hands_back_to_a_leaving_source),
           TEST(removal_counts_a_database_that_is_being_created),
           TEST(moves_to_full_disks_do_not_stop_other_moves),
-          TEST(stream_is_not_reused_while_its_old_group_has_a_job))
+          TEST(stream_is_not_reused_while_its_old_group_has_a_job),
+          TEST(copy_that_was_never_created_leaves_no_directory),
+          TEST(copy_is_created_over_the_remains_of_a_failed_creation))

@@ -41,16 +41,6 @@ full_disks_delay_moves_and_lose_nothing(void)
     CHECK(totals.counters[SIM_STALLS] > 0);
 }
 
-/* In this seed, a copy is dropped while a full disk keeps it from being created. */
-static void
-a_copy_that_was_never_created_leaves_no_directory(void)
-{
-    struct sim_plan plan = plan_with_full_disks(182);
-    struct sim_totals totals = {0};
-
-    CHECK(sim_run(&plan, &totals));
-}
-
 static void
 a_seed_replays_exactly(void)
 {
@@ -104,6 +94,5 @@ large_cluster_survives_faults_moves_and_the_loss_of_a_zone(void)
 
 TEST_MAIN("cluster_partition_seeds", TEST(seeds_have_linearizable_keys_and_exact_copies),
           TEST(full_disks_delay_moves_and_lose_nothing), TEST(a_seed_replays_exactly),
-          TEST(a_copy_that_was_never_created_leaves_no_directory),
           TEST(voters_follow_drains_removals_and_zones),
           TEST(large_cluster_survives_faults_moves_and_the_loss_of_a_zone))

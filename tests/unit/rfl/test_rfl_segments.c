@@ -454,7 +454,24 @@ a_close_leaves_what_is_needed(void)
     }
 }
 
+/* Its directory may belong to another log by now. */
+static void
+a_log_without_its_lock_file_makes_no_segment(void)
+{
+    uint64_t lsn_end;
+    ftk_status rc = FTK_OK;
+
+    begin();
+    REQUIRE_OK(ftk_dir_remove(log_->home, RFL_LOCK_NAME));
+    for (uint64_t i = 0; i < 100 && rc == FTK_OK; i++)
+        rc = testing_append(log_, i, 300000, &lsn_end);
+    CHECK_STATUS(rc, FTK_FOREIGN);
+    (void)rfl_close(log_);
+    simdisk_free(disk);
+}
+
 TEST_MAIN("rfl_segments", TEST(a_close_leaves_what_is_needed),
+          TEST(a_log_without_its_lock_file_makes_no_segment),
           TEST(records_of_every_size_meet_the_segments_end),
           TEST(segment_size_may_change_between_opens), TEST(a_segment_leaves_only_when_archived),
           TEST(a_reader_holds_its_segment), TEST(recycling_keeps_the_directory_small),

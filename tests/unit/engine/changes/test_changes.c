@@ -718,6 +718,7 @@ a_count_after_a_lost_range_delete_is_not_stored(void)
     replicas_open();
     struct changes *leader = elect(0, 1);
 
+    changes_upgraded(leader, true); /* otherwise it detaches no range */
     REQUIRE_OK(kiln_txn_begin(changes_db(leader), KILN_WRITE, &txn));
     REQUIRE_OK(kiln_coll_open(txn, "keys", KILN_COLL_CREATE, &coll));
     for (uint32_t i = 0; i < 20000; i++) {

@@ -183,6 +183,7 @@ enum { KEYS = 60000 };
 static void
 go_through(enum way way, bool down)
 {
+    static const uint8_t value[100]; /* with empty ones, merges would start the read-ahead */
     kiln_txn *txn = engine_begin(db, way == SCAN ? KILN_READ : KILN_WRITE);
     kiln_cursor *cursor;
     uint8_t key[8];
@@ -192,7 +193,9 @@ go_through(enum way way, bool down)
         engine_key(down ? KEYS - 1 - i : i, key);
         if (way == SCAN || way == STEPS_AND_PUTS)
             OK(down ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
-        if (way == PUTS || way == STEPS_AND_PUTS)
+        if (way == STEPS_AND_PUTS)
+            OK(kiln_put(txn, 1, key, sizeof(key), value, sizeof(value), KILN_PUT_UPDATE));
+        else if (way == PUTS)
             OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
         else if (way == DELETES)
             OK(kiln_delete(txn, 1, key, sizeof(key)));
