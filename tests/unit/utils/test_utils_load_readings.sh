@@ -56,8 +56,8 @@ advises '152 {"Report":"1;2"}' '1 {"a":1,"b":2}'
 advises '152 {"Report":"1","column2":"2","column3":"3"}' '1 {"a":1,"b":2,"c":3}'
 { echo 'a, b, n'; rows 150 'x, y, 1\n'; echo 'x, y,2'; rows 20 'x, y, 3\n'; } >f
 advises '171 {"a":"x","b":"y","n":3}' '171 {"a":"x"," b":" y"," n":3}'
-{ echo 'n,b'; rows 150 '1, y\n'; echo '2, "z"'; } >f
-advises '151 {"n":2,"b":"z"}' '151 {"n":2,"b":" \"z\""}'
+{ echo 'n,b'; rows 40000 '1, y\n'; echo '2, "z"'; } >f # also beyond a pipe's first chunk
+advises '40001 {"n":2,"b":"z"}' '40001 {"n":2,"b":" \"z\""}'
 { printf 'n\tb\n'; rows 150 '1\ty\n'; printf '2\t"z\n3\tw"\n'; rows 50 '4\ty\n'; } >f
 advises '201 {"n":4,"b":"y"}' '202 {"n":4,"b":"y"}'
 # A quote that opens no cell hides no LF, so these lines do not end in CR.
