@@ -108,7 +108,7 @@ for db in "$whole" "$parts"; do
     is_exact "$db" fixed
 done
 
-# The command and the database give a new field different numbers, because one was dropped.
+# A copy of a loaded file is recognized by its records, also after a field was dropped.
 mkdir renumbered && printf 'first,second\n"a",b\n' >renumbered/1.csv
 run field define "$whole" dropped:int
 run field drop "$whole" dropped

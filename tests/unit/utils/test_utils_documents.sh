@@ -148,5 +148,13 @@ for number in 20240229 9007199254740991; do
     prints out.txt '{"$id":1,"k":"2024-02-29"}
 {"$id":2,"k":'$number'}'
 done
+printf '{"k":{"$datetime":"2024-02-29T00:00:00Z"}}\n' >f.jsonl
+run 0 record load tagged c f.jsonl
+printf '{"k":20240229}\n' >in.txt
+run 0 record load tagged c --create
+: >in.txt
+run 0 record dump tagged c
+prints out.txt '{"$id":1,"k":{"$datetime":"2024-02-29T00:00:00Z"}}
+{"$id":2,"k":20240229}'
 
 exit $((faults > 0))
