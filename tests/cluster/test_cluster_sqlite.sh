@@ -109,10 +109,11 @@ says out.txt '"k":"1","l":[2,null]}'
 
 cat >version.c <<'END'
 const char *sqlite3_libversion(void) { return "3.999.0"; }
+double sinh(double x) { return x < 2 ? 42 : 0; }
 END
 ${CC:-cc} -shared -fPIC -o version.so version.c || fault "cannot compile version.c"
 # The term uses a column: the client would decide a constant one without asking any partition.
-expression="SELECT count(*) FROM t WHERE n || ' ' || sqlite_version() = '1.5 3.999.0'"
+expression="SELECT count(*) FROM t WHERE sinh(n) = 42"
 rows "$at/parts" "$expression" 0
 ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 LD_PRELOAD=$PWD/version.so \
     rows "$at/parts" "$expression" 1

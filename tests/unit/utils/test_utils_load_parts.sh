@@ -60,6 +60,9 @@ says err.txt 'and --fields with the names'
 files x00 'k,t\n' x01 'a,b\nc,d\n' x02 'e,f\n'
 gives '"k":"a","t":"b" "k":"c","t":"d" "k":"e","t":"f"' 'record load c in' 'record load c in --fields k,t'
 says err.txt 'the header has no name in common'
+files x00 'k,n\na,1\n' x01 'b,e\nc,few\n' # only the first header is proven by its column
+run 1 record load none c in --dry-run
+says err.txt 'the header has no name in common'
 files towns.csv 'k,t\na,b\n' colours.csv 'u,v\nc,d\n'
 gives '"k":"a","t":"b" "u":"c","v":"d"' 'record load c in' 'record load c in --skip 0'
 says err.txt '--skip 0 gives each file a header'

@@ -202,9 +202,8 @@ owner_has_survived(kiln_db *owner)
 }
 
 static void
-a_commit_without_a_descriptor_for_the_log_fails_alone(void)
+commit_without_descriptor_try(kiln_db *owner)
 {
-    kiln_db *owner = parked_owner(KILN_FULL);
     struct rlimit before;
     kiln_status status;
 
@@ -216,6 +215,18 @@ a_commit_without_a_descriptor_for_the_log_fails_alone(void)
     INSIST(setrlimit(RLIMIT_NOFILE, &before) == 0);
     GIVES(status, KILN_NOMEM);
     owner_has_survived(owner);
+}
+
+static void
+a_commit_without_a_descriptor_for_the_log_fails_alone(void)
+{
+    commit_without_descriptor_try(parked_owner(KILN_FULL));
+}
+
+static void
+an_append_without_a_descriptor_for_the_log_fails_alone(void)
+{
+    commit_without_descriptor_try(parked_owner(KILN_OS));
 }
 
 static void
@@ -313,6 +324,7 @@ TEST_MAIN("share_idle", TEST(many_databases_share_their_threads),
           TEST(other_processes_reach_an_idle_owner), TEST(a_guest_is_served_without_the_socket),
           TEST(no_duty_is_lost_while_no_thread_can_start),
           TEST(a_commit_without_a_descriptor_for_the_log_fails_alone),
+          TEST(an_append_without_a_descriptor_for_the_log_fails_alone),
           TEST(a_commit_that_cannot_reach_the_log_fails_alone),
           TEST(an_append_that_cannot_reach_the_log_fails_alone),
           TEST(syncs_wait_until_the_log_can_be_reached),
