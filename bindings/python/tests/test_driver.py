@@ -100,10 +100,10 @@ class Signals(Case):
         with self.assertRaises(KeyboardInterrupt):
             signal.setitimer(signal.ITIMER_VIRTUAL, 0.01)
             slow = COUNTING.format("LIMIT 2e6") + "SELECT max(i) FROM n"
-            self.db.execute(f"UPDATE t SET n = ({slow})")
+            self.db.execute(f"INSERT INTO t(n) {slow}")
             time.sleep(TIMEOUT)
         self.db.commit()
-        self.assertEqual(self.count(), 1)
+        self.assertEqual(self.db.execute("SELECT n FROM t WHERE id = 1").fetchall(), [(1,)])
 
     def test_a_handler_uses_the_connection_and_its_cursor(self):
         cursor, handled, inside = self.db.cursor(), [], []
