@@ -200,6 +200,16 @@ class Cases:
             client.transact(Batch().unset("sales", sale.id, "id"))
         self.assertEqual(list(client.sql("SELECT * FROM sales")), [(5, 7)])
 
+    def test_members_need_not_have_the_type_of_their_name(self):
+        for number, records in enumerate([[{"m0": 1}, {"box": {"m0": "x"}}],
+                                          [{"box": {"m1": 1}}, {"box": {"m1": "x"}}],
+                                          [{"m2": 1, "box": {"m2": "x"}}]]):
+            name = f"members{number}"
+            self.client.transact(Batch().define_container(name))
+            for record in records:
+                self.client.add(name, record)
+            self.assertCountEqual(self.client.query(name), records)
+
     def test_a_batch_finds_the_key_that_sqlite_finds(self):
         for number, columns in enumerate([
             "(n, id integer NOT NULL CONSTRAINT c PRIMARY KEY ASC)", "(n, id INT PRIMARY KEY)",
