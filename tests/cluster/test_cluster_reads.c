@@ -127,6 +127,7 @@ leader_that_is_cut_off_gives_only_stale_reads(void)
 {
     kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
     kiln_client_call call;
+    kiln_client_cursor *cursor;
     kiln_client *client;
     kiln_reply *reply;
     kiln_txn *txn;
@@ -158,6 +159,8 @@ leader_that_is_cut_off_gives_only_stale_reads(void)
     call.flags = KILN_CLIENT_STALE;
     CHECK_OK(kiln_client_sql(client, "SELECT * FROM t", NULL, 0, &call, &reply));
     kiln_client_reply_free(reply);
+    REQUIRE_OK(kiln_client_sql_open(client, "SELECT * FROM t", NULL, 0, &call, &cursor));
+    kiln_client_sql_close(cursor);
     kiln_client_close(client);
     embedded_isolate(0, false);
     embedded_close();
