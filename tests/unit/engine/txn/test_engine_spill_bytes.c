@@ -72,6 +72,7 @@ dirty_pages_stay_near_the_share(void)
     CHECK_MSG(cost.dirty_max < (uint64_t)CACHE_BYTES / 8 * 5, "%llu",
               (unsigned long long)cost.dirty_max);
     CHECK_MSG(cost.total < 4 * bytes, "%llu bytes", (unsigned long long)cost.total);
+    CHECK(random_puts_cost(CACHE_BYTES, true).dirty_max < (uint64_t)CACHE_BYTES / 8 * 5);
 }
 
 TEST_MAIN("engine_spill_bytes", TEST(pages_within_half_of_the_cache_are_written_once),
