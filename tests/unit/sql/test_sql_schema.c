@@ -338,6 +338,11 @@ a_view_follows_the_types_behind_another_view(void)
                        "DROP TABLE t; CREATE TABLE t(a BOOLEAN); INSERT INTO t VALUES (1);"
                        "SELECT * FROM v"),
               "1");
+    /* A table of WITH that has the inner view's name keeps the query from being flattened. */
+    CHECK_STR(ask(sql, "WITH inner_view AS (SELECT 0) SELECT * FROM v"), "1");
+    CHECK_STR(ask(other, "DROP TABLE t; CREATE TABLE t(a TEXT); INSERT INTO t VALUES ('true')"),
+              "");
+    CHECK_STR(ask(sql, "WITH inner_view AS (SELECT 0) SELECT * FROM v"), "1");
     finish();
 }
 
