@@ -624,6 +624,7 @@ an_expression_index_changes_no_result(void)
         "SELECT count(*) FROM people WHERE lower(mail) IS NOT 'm7' AND lower(mail) <> 'm8'",
         "SELECT id FROM people WHERE lower(mail) IS NULL",
         "SELECT count(*), count(n.id) FROM people p LEFT JOIN notes n ON lower(p.mail) = 'm7'",
+        "SELECT count(*) FROM people p LEFT JOIN notes n ON likely(lower(p.mail) = 'm7')",
         "SELECT n FROM notes LEFT JOIN people p ON p.id = n WHERE coalesce(nick, 'none') = 'none'",
         "SELECT f.id FROM notes n JOIN folded f ON n.loose = f.address",
         "SELECT f.id FROM notes n JOIN folded f ON f.address = n.loose"};
