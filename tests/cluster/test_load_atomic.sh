@@ -57,6 +57,11 @@ run field define "$db" --container typed amount:int
 { echo amount,text && seq $rows | sed "s/\$/,t$padding/" && echo many,t; } >typed.csv
 refused amount record load "$db" typed typed.csv --batch $((rows + 2))
 counts typed 0
+# Here a commit follows the error, to record that the load has stopped.
+{ cat rows.csv && printf '1,2,3\n4,5,6\n'; } >stopped.csv
+refused '2600 records are committed' record load "$db" stopped stopped.csv --batch 2600 \
+    --rejects rejected.jsonl --max-rejects 1
+counts stopped 2600
 
 # ---- a row ends the whole transaction ----
 
