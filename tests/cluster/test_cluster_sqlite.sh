@@ -107,6 +107,7 @@ says out.txt '"k":"1","l":[2,null]}'
 
 # ---- a client with another version of SQLite evaluates expressions itself ----
 
+# Only that client has this sinh, so the result shows who has evaluated it.
 cat >version.c <<'END'
 const char *sqlite3_libversion(void) { return "3.999.0"; }
 double sinh(double x) { return x < 2 ? 42 : 0; }
